@@ -17,6 +17,9 @@ const (
 	chunkBytes   = 256 * entryBytes
 )
 
+// The bits of an entry's last byte.
+const tombstoneFlag, byBytesFlag = 1, 2
+
 // A spill groups entries by key, and has only the last chunk of each bucket in memory.
 type spill struct {
 	file    *os.File
@@ -38,9 +41,14 @@ func (s *spill) add(e entry) {
 	for _, n := range [...]uint32{uint32(e.Partition), e.encoding, e.file, e.row} {
 		b.last = order.AppendUint32(b.last, n)
 	}
-	if b.last = append(b.last, 0); e.Tombstone {
-		b.last[len(b.last)-1] = 1
+	var flags byte
+	if e.Tombstone {
+		flags |= tombstoneFlag
 	}
+	if e.byBytes {
+		flags |= byBytesFlag
+	}
+	b.last = append(b.last, flags)
 	if len(b.last) == chunkBytes {
 		_, err := s.file.WriteAt(b.last, s.size)
 		b.chunks, b.last, s.size, s.err = append(b.chunks, s.size), b.last[:0], s.size+chunkBytes, cmp.Or(s.err, err)
@@ -53,9 +61,11 @@ func (s *spill) entries(bucket int) iter.Seq[entry] {
 		for b := &s.buckets[bucket]; s.err == nil; b.chunks = b.chunks[1:] {
 			for v := range slices.Chunk(b.last, entryBytes) {
 				version := datafile.Version{Offset: int64(order.Uint64(v[16:])), Time: int64(order.Uint64(v[24:])),
-					Partition: int32(order.Uint32(v[32:])), Tombstone: v[48] == 1}
-				key := hash{order.Uint64(v), order.Uint64(v[8:])}
-				if !yield(entry{version, key, order.Uint32(v[36:]), order.Uint32(v[40:]), order.Uint32(v[44:])}) {
+					Partition: int32(order.Uint32(v[32:])), Tombstone: v[48]&tombstoneFlag != 0}
+				e := entry{Version: version, key: hash{order.Uint64(v), order.Uint64(v[8:])},
+					encoding: order.Uint32(v[36:]), file: order.Uint32(v[40:]), row: order.Uint32(v[44:]),
+					byBytes: v[48]&byBytesFlag != 0}
+				if !yield(e) {
 					return
 				}
 			}

@@ -1,9 +1,9 @@
 package latest
 
 import (
+	"bytes"
 	"cmp"
 	"context"
-	"hash/maphash"
 	"os"
 	"slices"
 
@@ -11,25 +11,40 @@ import (
 )
 
 // ScratchPerRow is how many bytes of scratch space a row takes at most.
-const ScratchPerRow = entryBytes
+const ScratchPerRow = 2 * entryBytes
 
 // A Found is called with a tombstone, and its place among some files.
 type Found func(file int, row int64, v datafile.Version)
 
-// Obsolete finds the tombstones whose key has no value in any of a table's files. A superseded value counts, since a
-// repair finds the deletes anew. Scratch space and errors are as in Resolve.
+// Obsolete finds the tombstones for which none of a table's files has a value with their identity or their stored key.
+// A superseded value counts, since a repair finds the deletes anew. Scratch space and errors are as in Resolve.
 func Obsolete(ctx context.Context, files []*File, scratch *os.File, found Found) error {
-	seeds, rows := [2]maphash.Seed{maphash.MakeSeed(), maphash.MakeSeed()}, spill{file: scratch}
-	err := scanRows(ctx, files, func(key []byte, e entry) {
-		if key != nil {
-			e.key = hash{maphash.Bytes(seeds[0], key), maphash.Bytes(seeds[1], key)}
+	seeds, rows := newSeeds(), spill{file: scratch}
+	twice := make([]datafile.Positions, len(files)) // the rows with two entries, until one is found unmatched
+	err := scanRows(ctx, files, func(key, stored []byte, e entry) {
+		if key == nil {
+			return
+		}
+		e.key = seeds.hash(key)
+		rows.add(e)
+		if !bytes.Equal(key, stored) {
+			e.key = seeds.hash(stored)
 			rows.add(e)
+			twice[e.file].Set(int64(e.row), e.Tombstone)
 		}
 	})
 	if err != nil {
 		return err
 	}
-	return rows.unmatched(ctx, func(e entry) bool { return e.Tombstone }, found)
+
+	isTombstone := func(e entry) bool { return e.Tombstone }
+	return rows.unmatched(ctx, isTombstone, func(file int, row int64, v datafile.Version) {
+		if twice[file].Has(row) {
+			twice[file].Set(row, false)
+		} else {
+			found(file, row, v)
+		}
+	})
 }
 
 // Missing finds the tombstones of the files before at whose offset the files after have no row. It leaves out
@@ -37,7 +52,7 @@ func Obsolete(ctx context.Context, files []*File, scratch *os.File, found Found)
 func Missing(ctx context.Context, before, after []*File, scratch *os.File, found Found) error {
 	rows := spill{file: scratch}
 	isBefore := func(e entry) bool { return int(e.file) < len(before) }
-	err := scanRows(ctx, slices.Concat(before, after), func(key []byte, e entry) {
+	err := scanRows(ctx, slices.Concat(before, after), func(key, _ []byte, e entry) {
 		if !isBefore(e) || e.Tombstone && key != nil && !before[e.file].Superseded.Rows.Has(int64(e.row)) {
 			e.key = hash{uint64(e.Partition), uint64(e.Offset)}
 			rows.add(e)
@@ -50,11 +65,11 @@ func Missing(ctx context.Context, before, after []*File, scratch *os.File, found
 }
 
 // scanRows visits all rows of files. The entries have no key yet.
-func scanRows(ctx context.Context, files []*File, visit func(key []byte, e entry)) error {
+func scanRows(ctx context.Context, files []*File, visit func(key, stored []byte, e entry)) error {
 	for i, f := range files {
 		row := uint32(0)
-		err := f.Scan(ctx, func(key, _ []byte, v datafile.Version) {
-			visit(key, entry{Version: v, file: uint32(i), row: row})
+		err := f.Scan(ctx, func(key, stored []byte, v datafile.Version) {
+			visit(key, stored, entry{Version: v, file: uint32(i), row: row})
 			row++
 		})
 		if err != nil {
