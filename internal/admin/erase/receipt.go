@@ -259,7 +259,9 @@ func erasureReports(s postgres.ErasureState, unknown map[int32]string) inventory
 }
 
 const undecodedKeys = "some records may have the keys, but their schema ids are unknown or do not fit: register or " +
-	"import the schemas, and repeat the command. For keys without a schema, give --key-encoding raw, hex or base64"
+	"import the schemas, and repeat the command. Or they may be keys of another type with the same fields: register " +
+	"the type that you mean under the subject TOPIC-key. For several types, and for keys without a schema, give the " +
+	"stored bytes with --key-encoding raw, hex or base64"
 
 const repeatLater = ". Then repeat the command"
 

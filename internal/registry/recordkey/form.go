@@ -32,6 +32,8 @@ const (
 type form struct {
 	number func(value []byte) []byte // returns nil if value is none
 	member func(name string) form
+	// message is the type of a whole Protobuf payload.
+	message protoreflect.MessageDescriptor
 }
 
 func (f form) of(name []byte) form {
@@ -51,7 +53,9 @@ func formOf(s schema.Schema, payload []byte, message []int) (_ form, lossless bo
 		if err != nil {
 			return form{}, false
 		}
-		return messageForm(m), hasOnlyKnownFields(m, payload, 0)
+		f := messageForm(m)
+		f.message = m
+		return f, hasOnlyKnownFields(m, payload, 0)
 	case *jsonschema.Schema:
 		if strings.Contains(s.Text(), "Decimal") {
 			return outlineForm(s.Outline(schema.MaxDepth, maxOutlineNodes)), true

@@ -10,6 +10,7 @@ import (
 	"iter"
 
 	"github.com/go-json-experiment/json/jsontext"
+	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"varve/internal/registry/schema"
 	"varve/internal/registry/serde"
@@ -33,6 +34,8 @@ type Key struct {
 	// decimal in base64.
 	shown   []byte
 	encoded bool // by a schema
+	// message is the type of a Protobuf key, and nil for others.
+	message protoreflect.MessageDescriptor
 }
 
 // Plain decodes a key without a schema id: a JSON object or array, or the payload in Kafka Connect's wrapper. Other
@@ -69,7 +72,7 @@ func Encoded(stored []byte, frame *serde.Frame, format schema.Type, s schema.Sch
 	if key.JSON == nil {
 		return Plain(stored), ErrUndecoded
 	}
-	key.Stored, key.encoded = stored, true
+	key.Stored, key.encoded, key.message = stored, true, f.message
 	return key, nil
 }
 

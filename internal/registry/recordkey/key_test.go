@@ -168,8 +168,8 @@ func TestAKeyOutlastsItsSchema(t *testing.T) {
 			`","connect.parameters":{"scale":"2"}}}}`, `{"id":"Arw="}`, `{"id":7}`},
 	} {
 		stored := r.key("items-key", c.format, c.text, c.value)
-		key, err := r.decoder().Decode(t.Context(), stored, nil)
-		if err != nil || string(key.JSON) != c.want {
+		key, ambiguous, err := r.decoder().Decode(t.Context(), stored, nil)
+		if err != nil || ambiguous || string(key.JSON) != c.want {
 			t.Errorf("%s of %s: %s, %v", c.value, c.text, key.JSON, err)
 		}
 		if !key.HasName(Normalize([]byte(c.value))) || !key.HasName(stored) || key.HasName([]byte(`{"id":8}`)) {
@@ -226,6 +226,46 @@ func TestIdentifyMergesNoKeysThatMayDiffer(t *testing.T) {
 		if string(got) != c.want || !errors.Is(err, c.err) {
 			t.Errorf("%s: %s, %v", name, got, err)
 		}
+	}
+}
+
+func TestTheMessagesOfAFileAreDifferentTypes(t *testing.T) {
+	t.Parallel()
+	const file = `syntax = "proto3"; message Customer { int32 id = 1; message In { int32 id = 1; } } `
+	r := newRegistry(t)
+	for _, c := range []struct {
+		second    string
+		message   []int
+		want      string
+		ambiguous bool
+	}{
+		{`message Order { int32 number = 1; }`, nil, `{"id":7}`, false},
+		{`message Order { int32 id = 1; int32 line = 2; }`, nil, `{"id":7}`, false},
+		{`message Order { int32 id = 1; }`, nil, `{"id":7}`, true},
+		{`message Order { int32 id = 1; }`, []int{1}, ``, true},
+		{``, []int{0, 0}, ``, true},
+	} {
+		r.key("items-key", schema.Protobuf, file+c.second, `{}`)
+		stored := append(serde.AppendFrame(nil, serde.ID{Number: r.ids}, schema.Protobuf, c.message), 8, 7)
+		got, _, err := r.decoder().Identify(t.Context(), stored, nil)
+		_, ambiguous, _ := r.decoder().Decode(t.Context(), stored, nil)
+		if string(got) != c.want || ambiguous != c.ambiguous || err != nil {
+			t.Errorf("%v with %s: %s, ambiguous: %t, %v", c.message, c.second, got, ambiguous, err)
+		}
+	}
+}
+
+func TestTheRecordsOfAUnionAreDifferentTypes(t *testing.T) {
+	t.Parallel()
+	r := newRegistry(t)
+	union := "[" + avroKey(`"int"`) + "," + strings.Replace(avroKey(`"int"`), "Key", "Order", 1) + "]"
+	r.key("items-key", schema.Avro, avroKey(`"int"`), `{"id":7}`)
+	r.unseen[0].Schema.Text = union
+
+	first, _, _ := r.decoder().Identify(t.Context(), []byte{0, 0, 0, 0, 1, 0, 14}, nil)
+	second, _, err := r.decoder().Identify(t.Context(), []byte{0, 0, 0, 0, 1, 2, 14}, nil)
+	if first != nil && bytes.Equal(first, second) || err != nil {
+		t.Errorf("%s and %s: %v", first, second, err)
 	}
 }
 

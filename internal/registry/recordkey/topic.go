@@ -59,25 +59,41 @@ func NewDecoder(registry validation.Registry, topic Topic) *Decoder {
 
 // Decode takes a key, and the value of the record's last header serde.Key.Header(), or nil. With ErrUndecoded it
 // returns the result of Plain. Any other error says that the registry cannot be read now.
-func (d *Decoder) Decode(ctx context.Context, stored, header []byte) (Key, error) {
-	key, _, err := d.decode(ctx, stored, header)
-	return key, err
+//
+// ambiguous says that a user who gives the key's JSON may mean a key of another type: Identify refuses it, or its
+// Protobuf file has another message with the same fields.
+func (d *Decoder) Decode(ctx context.Context, stored, header []byte) (_ Key, ambiguous bool, _ error) {
+	key, s, err := d.decode(ctx, stored, header)
+	if err != nil || !key.encoded {
+		return key, false, err
+	}
+	return key, !s.identifies(key, header) || key.message != nil && sharesFieldNames(key.message), nil
 }
 
 // Identify is Decode for a table, in which one key replaces another. It returns Key.JSON, and the key's schema if it
 // has one. Where different keys could have the same JSON, it returns nil, so that their bytes count:
 //
 //   - A subject that is named after its record is for topics with several types, whose keys may have the same fields.
+//   - So are the messages of a Protobuf file. Only the first counts by its JSON, also if a later version adds others.
 //   - A long may begin with the id of another topic's schema, and fit it.
 func (d *Decoder) Identify(ctx context.Context, stored, header []byte) ([]byte, *catalog.Schema, error) {
 	key, s, err := d.decode(ctx, stored, header)
 	if err != nil || !key.encoded {
 		return key.JSON, nil, err
 	}
-	if mayBeLong := header == nil && len(stored) == longBytes; !s.own && (!s.forKeys || mayBeLong) {
+	if !s.identifies(key, header) {
 		return nil, nil, nil
 	}
 	return key.JSON, s.Schema, nil
+}
+
+// identifies applies the rules of Identify to a key that s has decoded.
+func (s registered) identifies(key Key, header []byte) bool {
+	if key.message != nil && !isFirst(key.message) {
+		return false
+	}
+	mayBeLong := header == nil && len(key.Stored) == longBytes
+	return s.own || s.forKeys && !mayBeLong
 }
 
 func (d *Decoder) decode(ctx context.Context, stored, header []byte) (Key, registered, error) {

@@ -20,7 +20,8 @@ func (s *Store) ErasureDecoding(ctx context.Context, id uuid.UUID) (topic metada
 	return topic, name, decodes, err
 }
 
-// NoteUndecodedKey records that an erasure has met a key which it could not decode, and which may be one of its own.
+// NoteUndecodedKey records that an erasure has left a key which may be one of its own: it could not decode it, or not
+// tell whether its type is meant.
 func (s *Store) NoteUndecodedKey(ctx context.Context, id uuid.UUID) error {
 	return s.db.Update(ctx, db.TieringOp("report on an erasure"), func(ctx context.Context, tx pgx.Tx) error {
 		_, err := tx.Exec(ctx, `UPDATE erasure SET undecoded_keys = true WHERE erasure_id = $1 AND done_at IS NULL`, id)

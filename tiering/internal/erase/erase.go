@@ -134,6 +134,7 @@ type erasureJob struct {
 	unsupported unsupported
 
 	matches  func(key []byte) bool  // safe for concurrent use
+	wants    func(key []byte) bool  // is matches without an effect on matched
 	matched  []atomic.Bool          // by the index of the key; matches updates it
 	hashes   map[uuid.UUID][]uint64 // of the keys, by the seeds of key filters
 	decoding *keyDecoding           // nil: keys are compared as they are stored

@@ -40,12 +40,17 @@ func (j *erasureJob) setKeys(keys metadata.KeySet) {
 		bySum[[sha256.Size]byte(keys.Sums[i*sha256.Size:])] = &j.matched[i]
 	}
 	salt := keys.Salt
-	j.matches = func(key []byte) bool {
+	find := func(key []byte) *atomic.Bool {
 		if key == nil {
-			return false
+			return nil
 		}
 		var salted [256]byte
-		matched := bySum[sha256.Sum256(append(append(salted[:0], salt...), key...))]
+		return bySum[sha256.Sum256(append(append(salted[:0], salt...), key...))]
+	}
+
+	j.wants = func(key []byte) bool { return find(key) != nil }
+	j.matches = func(key []byte) bool {
+		matched := find(key)
 		if matched != nil {
 			matched.Store(true)
 		}
@@ -72,10 +77,16 @@ func (j *erasureJob) matchesKey(stored, schemaHeader []byte) (matches bool, _ er
 	if j.decoding == nil {
 		return j.matches(stored), nil
 	}
-	key, err := j.decoding.decoder.Decode(j.closed, stored, schemaHeader)
+	key, ambiguous, err := j.decoding.decoder.Decode(j.closed, stored, schemaHeader)
 	undecoded := errors.Is(err, recordkey.ErrUndecoded)
 	if err != nil && !undecoded {
 		return false, err
+	}
+	if ambiguous { // the user may mean another type, and an erasure cannot be undone
+		for name := range key.Names() {
+			undecoded = undecoded || j.wants(name)
+		}
+		key = recordkey.Plain(stored)
 	}
 	for name := range key.Names() {
 		matches = j.matches(name) || matches // each may be another key of the request
