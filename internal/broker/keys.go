@@ -12,14 +12,14 @@ import (
 	"varve/metadata"
 )
 
-// keyDecoder returns a decoder of a topic's keys, for one task. name is that of its subjects; empty: its present one.
+// keyDecoder returns a decoder of a topic's keys, for one task. name is that of its subjects, so never a hidden one.
 func (b *broker) keyDecoder(id metadata.TopicID, name string) (*recordkey.Decoder, error) {
 	topic := b.publisher.Image().Topics[id]
 	if topic == nil {
 		return nil, fmt.Errorf("this broker has yet to learn of topic %s", id)
 	}
 	origin := mirrored.TopicOf(topic)
-	return recordkey.NewDecoder(b.registry.ForValidation(), recordkey.Topic{Name: cmp.Or(name, topic.Name),
+	return recordkey.NewDecoder(b.registry.ForValidation(), recordkey.Topic{Name: name,
 		Origin: origin, Context: cmp.Or(origin.Context, b.current().Topic(topic.Configs).Schemas.Context)}), nil
 }
 

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"varve/internal/bucket/buckets"
-	"varve/internal/registry/recordkey"
 	"varve/internal/table/commit"
 	"varve/internal/table/iceberg"
 	"varve/internal/table/work"
@@ -21,8 +20,7 @@ func (b *broker) wireCommitter() {
 		Bucket: b.bucket, Location: b.tableLocation, Topics: b.imageAndTableTopics, Version: b.store.Version,
 		CheckOwner: b.checkTableOwner, Clock: b.clock.Now, Grace: cmp.Or(b.cfg.TierDeleteGrace, tableGrace),
 		StandbyLag: b.cfg.MetadataStandbyLag, Memory: b.memory.TableCommit, Now: b.snapshotTime, Logger: b.log,
-		Limits: b.tables.limits,
-		Keys:   func(topic metadata.TopicID) (*recordkey.Decoder, error) { return b.keyDecoder(topic, "") }})
+		Limits: b.tables.limits, Keys: b.keyDecoder})
 	b.tables.jobs = append(b.tables.jobs, b.tables.committer.Jobs()...)
 }
 

@@ -60,6 +60,8 @@ type Filter struct {
 	MinAge   time.Duration // for which they have been in their state
 	After    string        // only greater keys
 	NoRanges bool          // the caller needs no Ranges, which are most of a row
+	// InLog leaves out the set-aside files whose Ranges may have offsets that the log has lost.
+	InLog bool
 }
 
 // A Position is the state of a partition's log that conversions relied on.

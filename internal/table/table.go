@@ -55,6 +55,7 @@ type Decoding struct {
 type Table struct {
 	ID        uuid.UUID
 	Topic     metadata.TopicID
+	TopicName string    // for a deleted topic the one that it had, not the hidden one
 	Latest    bool      // engines see only the current row of each key
 	Successor bool      // a rebuild fills it, and it then replaces the table that engines see
 	UUID      uuid.UUID // Iceberg's table-uuid, which a successor inherits

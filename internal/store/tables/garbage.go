@@ -45,7 +45,7 @@ func (s *Store) Due(ctx context.Context, standbyLag time.Duration, limit int) (k
 			FROM (SELECT key, state FROM iceberg_object
 				WHERE delete_at <= now() AND (state = 0 OR changed_at <= now() - $1::interval)
 					AND coalesce(created_at, 'epoch') > coalesce((SELECT held_until FROM cluster), '-infinity')
-					AND NOT (state = 5 AND partitions <> '{}'
+					AND NOT (state = 5 AND retired IS NOT NULL AND partitions <> '{}'
 						AND table_id IN (SELECT table_id FROM iceberg_table WHERE latest AND building))
 				ORDER BY delete_at LIMIT $2) AS due
 			HAVING count(*) = 0 OR settled_history()`, standbyLag, limit).Scan(&keys, &lapsed)

@@ -106,10 +106,11 @@ func (r reader) page(f table.Filter, source, order string, arg any,
 	page, err := r.read(f.NoRanges && len(overlaps) == 0, source+` WHERE key >= $2 AND key > $3 AND key < $4
 			AND ($5::smallint[] IS NULL OR state = ANY ($5)) AND (NOT $6 OR partitions IS NOT NULL)
 			AND ($7::bigint = 0 OR bytes <= $7) AND ($11::interval = '0' OR now() - changed_at >= $11)
+			AND (NOT $12 OR state <> 5 OR retired IS NOT NULL)
 			AND ($8 OR EXISTS (SELECT FROM unnest(partitions, starts, ends) AS r (p, s, e)
 				WHERE e > ($9::bigint[])[p + 1] AND s < ($10::bigint[])[p + 1]))
 		ORDER BY `+order, arg, f.Prefix, f.After, f.Prefix+afterPrefix, f.States, f.DataOnly, f.MaxBytes,
-		len(f.Overlaps) == 0, from, to, f.MinAge)
+		len(f.Overlaps) == 0, from, to, f.MinAge, f.InLog)
 	if err != nil {
 		yield(table.Object{}, err)
 		return nil, false

@@ -10,8 +10,10 @@ import (
 // restart has a latest-value table that loses rows convert all records again. found are the objects of d.
 //
 // Its other files may have tombstones that compaction has removed from the log. So they are set aside until the table
-// is complete and has inherited those, with the ranges in which they still agree with the log. Unlike files with
-// lost records, they are marked as retired.
+// is complete and has inherited those, with the ranges in which they still agree with the log.
+//
+// The column retired marks the files whose ranges are kept so: -1 if they had lost records, and otherwise 0. Release
+// 0.4.0 leaves it null, and the lost offsets in the ranges.
 func (l *locked) restart(ctx context.Context, t table.Table, d table.Discard, found map[string]table.Object) error {
 	grace := min(d.Grace, time.Hour)
 	if l.successor { // it inherits from the served table
@@ -30,7 +32,11 @@ func (l *locked) restart(ctx context.Context, t table.Table, d table.Discard, fo
 		return err
 	}
 	for _, o := range found {
-		if !d.SetAside && len(o.Ranges) > 0 && (o.State == table.Staged || o.State == table.Live) {
+		switch {
+		case len(o.Ranges) == 0 || o.State != table.Staged && o.State != table.Live:
+		case d.SetAside:
+			l.queue(`UPDATE iceberg_object SET retired = -1 WHERE table_id = $1 AND key = $2`, o.Key)
+		default:
 			lostRows += o.Rows
 		}
 	}
@@ -61,7 +67,8 @@ func (l *locked) discardSetAside(found map[string]table.Object) {
 		if o.State == table.SetAside && len(o.Ranges) > 0 {
 			l.setRanges(o.Key, nil)
 			l.queue(`UPDATE iceberg_table SET lacking_rows = lacking_rows + $2
-				WHERE table_id = $1 AND building AND NOT successor`, o.Rows)
+				WHERE table_id = $1 AND building AND NOT successor
+					AND (SELECT retired FROM iceberg_object WHERE key = $3) IS NOT NULL`, o.Rows, o.Key)
 		}
 	}
 }

@@ -51,7 +51,7 @@ func (s *Store) Status(ctx context.Context, like table.Table) (st table.Status, 
 			return err
 		}
 		st.SetAside, err = readerOf(ctx, tx).read(false,
-			`iceberg_object WHERE table_id = $1 AND state = 5 AND retired IS NULL ORDER BY key`, st.ID)
+			`iceberg_object WHERE table_id = $1 AND state = 5 AND retired IS DISTINCT FROM 0 ORDER BY key`, st.ID)
 		if err != nil {
 			return err
 		}

@@ -20,7 +20,8 @@ import (
 )
 
 // selectTables leaves out the schemas whose hashes are in $1.
-const selectTables = `SELECT table_id, topic_id, ` + currentFence + `, infer, metadata_key, sequence,
+const selectTables = `SELECT table_id, topic_id, coalesce(k.name, topic.name, ''),
+		` + currentFence + `, infer, metadata_key, sequence,
 		committed_at, revision, stale, table_id IN (SELECT table_id FROM iceberg_object WHERE state = 1),
 		k.topic_id IS NOT NULL, k.topic_id IS NULL AND topic.topic_id IS NULL,
 		(history_id = (SELECT h.history_id FROM history AS h WHERE server_history() IN ('', h.server))) IS NOT TRUE,
@@ -44,7 +45,7 @@ func (s *Store) readTables(ctx context.Context, q db.Querier, clause string, arg
 	all, err := pgx.CollectRows(rows, func(row pgx.CollectableRow) (t table.Table, err error) {
 		var sum int64
 		var schema []byte
-		err = row.Scan(&t.ID, &t.Topic, &t.Fence, &t.Infer, &t.MetadataKey, &t.Sequence,
+		err = row.Scan(&t.ID, &t.Topic, &t.TopicName, &t.Fence, &t.Infer, &t.MetadataKey, &t.Sequence,
 			(*zeronull.Timestamptz)(&t.CommittedAt), &t.Revision, &t.Stale, &t.HasStaged,
 			&t.Deleted, &t.Purged, &t.Unchecked, &sum, &schema,
 			&t.Latest, &t.Successor, &t.UUID, &t.Subject, &t.Message, &t.Legacy, &t.Building,

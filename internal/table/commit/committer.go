@@ -49,7 +49,7 @@ type Config struct {
 	Memory   *memory.Pool
 	Limits   *work.Limits // for latest-value tables
 	// Keys returns a new decoder of a topic's keys, for latest-value tables.
-	Keys func(metadata.TopicID) (*recordkey.Decoder, error)
+	Keys func(topic metadata.TopicID, name string) (*recordkey.Decoder, error)
 	// Topics returns this broker's image, and its topics that ask for a table.
 	Topics func() (*metadata.Image, []work.Topic)
 	// Version returns the version of the image in Postgres.

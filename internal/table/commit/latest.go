@@ -79,7 +79,7 @@ func remaining(change *Change) (data []table.File, deletes map[string]iceberg.En
 
 // Keys returns what compares the rows that t has now by their decoded keys.
 func (c *Committer) Keys(t *table.Table) (latest.Keys, error) {
-	decoder, err := c.cfg.Keys(t.Topic)
+	decoder, err := c.cfg.Keys(t.Topic, t.TopicName)
 	return latest.Keys{Field: table.KeyField(t.Schema), Decoder: decoder}, err
 }
 

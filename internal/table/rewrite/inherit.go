@@ -219,11 +219,12 @@ func (r *Rewriter) reread(ctx context.Context, t table.Table) (table.Table, erro
 	return current, err
 }
 
-// dataFiles returns those that have offsets, in some states. table.ErrConflict: t is no longer current, so that a
-// rewrite may have moved rows past the listing.
+// dataFiles returns those that have offsets of the log, in some states. table.ErrConflict: t is no longer current,
+// so that a rewrite may have moved rows past the listing.
 func (r *Rewriter) dataFiles(ctx context.Context, t table.Table, states ...table.State) ([]table.Object, error) {
 	var files []table.Object
-	for o, err := range r.cfg.Store.Objects(ctx, table.Filter{Prefix: t.Prefix(), DataOnly: true, States: states}) {
+	filter := table.Filter{Prefix: t.Prefix(), DataOnly: true, States: states, InLog: true}
+	for o, err := range r.cfg.Store.Objects(ctx, filter) {
 		if err != nil {
 			return nil, err
 		}

@@ -153,6 +153,21 @@ func TestARepairBringsNoDeletedKeyBack(t *testing.T) {
 	}
 }
 
+// Release 0.4.0 sets a file aside with all its ranges, and without a mark.
+func TestOnlyMarkedFilesPassTombstonesOn(t *testing.T) {
+	for retired, deleted := range map[string][]string{"retired": nil, "NULL": {"deleted"}} {
+		t.Run(retired, func(t *testing.T) {
+			c := moved(t)
+			c.check(c.Store.Discard(t.Context(), c.latest(), table.Discard{SetAside: true, Grace: time.Hour,
+				Ranges: []table.Range{{Partition: 1, Start: 1, End: math.MaxInt64}}}))
+			c.sql.Exec(t, `UPDATE iceberg_object SET retired = `+retired+` WHERE state = 5 AND retired <> 0`)
+			want := append([]string{"kept", "last", secret}, deleted...)
+			slices.Sort(want)
+			c.wantKeys(strings.Join(want, " "))
+		})
+	}
+}
+
 func TestErasureCoversTheFilesOfARepair(t *testing.T) {
 	c := moved(t)
 	c.check(c.Store.Discard(t.Context(), c.latest(), table.Discard{Keys: c.files(table.Live)[:1]}))

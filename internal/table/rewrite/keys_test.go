@@ -1,6 +1,7 @@
 package rewrite_test
 
 import (
+	"encoding/binary"
 	"fmt"
 	"slices"
 	"strings"
@@ -18,7 +19,7 @@ import (
 	"varve/internal/test/testenv"
 )
 
-// A keyEncoding makes a record whose key is a struct with an id below 64.
+// A keyEncoding makes a record whose key is a struct with an id.
 type keyEncoding func(id int, value []byte) *kgo.Record
 
 func connectKey(typ string) keyEncoding {
@@ -32,20 +33,23 @@ func avroKey(schemaID int32, inHeader bool) keyEncoding {
 	frame := serde.AppendFrame(nil, serde.ID{Number: schemaID}, schema.Avro, nil)
 	return func(id int, value []byte) *kgo.Record {
 		if inHeader {
-			return &kgo.Record{Key: []byte{byte(2 * id)}, Value: value,
+			return &kgo.Record{Key: binary.AppendVarint(nil, int64(id)), Value: value,
 				Headers: []kgo.RecordHeader{{Key: serde.Key.Header(), Value: frame}, {Key: "other"}}}
 		}
-		return &kgo.Record{Key: append(slices.Clone(frame), byte(2*id)), Value: value}
+		return &kgo.Record{Key: binary.AppendVarint(slices.Clone(frame), int64(id)), Value: value}
 	}
 }
 
-func (c *cluster) registerKey(typ string) int32 {
+func (c *cluster) registerKey(typ string) int32 { return c.registerKeyAs(topic+"-key", "Key", typ) }
+
+func (c *cluster) registerKeyAs(subject, name, typ string) int32 {
 	c.t.Helper()
 	registry, err := (&connect.Flags{Brokers: c.broker.Addr}).Registry(c.t.Context(), nil)
 	c.check(err)
 	defer registry.Close()
-	entry, err := registry.Register(c.t.Context(), topic+"-key", catalog.Request{Content: catalog.Content{
-		Type: schema.Avro, Text: `{"type":"record","name":"Key","fields":[{"name":"id","type":"` + typ + `"}]}`}})
+	text := fmt.Sprintf(`{"type":"record","name":%q,"fields":[{"name":"id","type":%q}]}`, name, typ)
+	entry, err := registry.Register(c.t.Context(), subject,
+		catalog.Request{Content: catalog.Content{Type: schema.Avro, Text: text}})
 	c.check(err)
 	return entry.ID
 }
@@ -168,4 +172,42 @@ func TestARebuildKeepsAWidenedKeyDeleted(t *testing.T) {
 	c.varve("table rebuild orders --latest --no-confirm")
 	c.awaitRebuild(before)
 	c.wantColumn(table.KeyColumn, `<nil> {"id":2}`) // with the key "last"
+}
+
+func TestAnErasureTakesNoKeyOfAnotherType(t *testing.T) {
+	testenv.CI(t)
+	c := start(t, true)
+	c.writeIDs(avroKey(c.registerKeyAs("Customer", "Customer", "int"), false), "customer", 7)
+	c.writeIDs(avroKey(c.registerKeyAs("Order", "Order", "int"), false), "order", 7)
+	erase := func(key string, complete bool, left string) {
+		t.Helper()
+		r := c.eraseDecoded(key)
+		if log := c.varve("topic consume orders -o :end -f %v"); r.Complete != complete || log != left {
+			t.Fatalf("after %q the log has %q, and the receipt is %+v", key, log, r)
+		}
+	}
+
+	erase(`{"id":8}`, true, "customer7order7")
+	erase(`{"id":7}`, false, "customer7order7")
+	c.wantColumn("value", "customer7 order7")
+
+	c.registerKeyAs(topic+"-key", "Customer", "int")
+	erase(`{"id":7}`, false, "order7")
+	c.writeIDs(connectKey("int32"), "kept", 9)
+	erase("\x00\x00\x00\x00\x02\x0e", true, "kept9")
+}
+
+// Keys of eight bytes decode only by the topic's own subject, which is not named after its hidden name.
+func TestAnErasureInADeletedTopicBringsNoKeyBack(t *testing.T) {
+	const eightBytes = 10000
+	c := startLatest(t)
+	c.check(c.client.ProduceSync(t.Context(), &kgo.Record{Key: []byte(secret), Value: []byte(secret)}).FirstErr())
+	c.writeIDs(avroKey(1, false), "old", 1, eightBytes)
+	c.registerKey("int")
+	c.writeIDs(avroKey(c.registerKey("long"), false), "", eightBytes)
+
+	c.varve("topic delete orders --no-confirm")
+	c.finish(c.ask(false))
+	c.varve("topic restore orders")
+	c.wantColumn("value", "old1")
 }
