@@ -100,7 +100,7 @@ func sameErasure(ctx context.Context, tx pgx.Tx, r ErasureRequest, fullScan bool
 	keys metadata.KeySet, err error) {
 	rows, err := tx.Query(ctx, `SELECT erasure_id, salt, sums FROM erasure
 		WHERE topic_id = $1 AND done_at IS NULL AND NOT dry_run AND NOT $2 AND (full_scan OR NOT $3)
-			AND decode_keys = $4`, r.Topic, r.DryRun, fullScan, r.DecodeKeys)
+			AND (decode_keys OR NOT $4)`, r.Topic, r.DryRun, fullScan, r.DecodeKeys)
 	if err != nil {
 		return same, keys, err
 	}

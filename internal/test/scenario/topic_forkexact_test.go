@@ -145,8 +145,7 @@ func TestAForkInATransactionThatWasCompacted(t *testing.T) {
 	c.says("tier verify check --max-rate 0")
 }
 
-// TestAnInexactForkIsRefused: the inputs are deleted, and so is the tombstone that was the last record. All that is
-// left is older than the moment, so the search for it alone finds no cut.
+// TestAnInexactForkIsRefused: the inputs are deleted, and with them the value from before the tombstone.
 func TestAnInexactForkIsRefused(t *testing.T) {
 	c := startEagerLog(t, "cleanup.policy=compact", "delete.retention.ms=0")
 	c.putAt(0, "flights", "gone=1", "a=1")
@@ -161,7 +160,7 @@ func TestAnInexactForkIsRefused(t *testing.T) {
 	said := c.refuses("topic fork flights check"+c.at(5), `--at \S+\.001Z`)
 	c.set("flights", "cleanup.policy=delete")
 	c.says("topic fork flights earliest " + regexp.MustCompile(`--at \S+Z`).FindString(said))
-	c.wantAll("earliest", "1:a=1")
+	c.wantAll("earliest", "1:a=1 2:gone=")
 
 	c.says("topic fork flights check --offset 0:2 --allow-gaps", keysMayBeMissing)
 	c.wantCompactedTo("check", 2)
