@@ -95,10 +95,13 @@ func New(cfg Config) *Writer {
 // thinEvery is how often older checkpoints are thinned out.
 const thinEvery = time.Hour
 
+// retryPause is short, because the cluster is not healthy until a backup succeeds again.
+const retryPause = 5 * time.Second
+
 // Run writes a checkpoint at each interval until ctx ends, while this broker is on duty.
 func (w *Writer) Run(ctx context.Context) {
 	w.runner.Run(ctx, jobs.Job{Name: "backup", Every: w.cfg.Interval, Scope: jobs.Controller, Delayed: true,
-		RunOnce: w.runOnce, Standby: w.standby, Wake: w.wake,
+		Retry: retryPause, RunOnce: w.runOnce, Standby: w.standby, Wake: w.wake,
 		Warning: "no backup of the metadata written", Recovery: "backups of the metadata are written again",
 		Hint: "it is tried again: a restore would know less of the last minutes"})
 }

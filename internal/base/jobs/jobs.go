@@ -36,6 +36,8 @@ type Job struct {
 	Delayed bool
 	// MaxBackoff is up to what the pause may grow while runs fail. 0: it stays Every.
 	MaxBackoff time.Duration
+	// Retry is the pause after a first failure, for jobs that run rarely. It doubles thrice, and then is Every.
+	Retry time.Duration
 	// Wake ends a pause early. It may be nil.
 	Wake Signal
 	// Standby is called in place of RunOnce while another broker is the controller. It may be nil.

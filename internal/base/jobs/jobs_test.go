@@ -149,6 +149,18 @@ func TestFailuresBackOffUntilASuccess(t *testing.T) {
 	})
 }
 
+func TestARareJobIsRetriedSoon(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		f := newFixture(t)
+		f.start(Job{Name: "a", Every: time.Minute, Retry: 2 * time.Second})
+		f.runFor(time.Second, nil)
+		runs, _ := f.runFor(10*time.Minute, errBroken)
+		if lo, hi := pauses(runs); lo > 3*time.Second || hi < 55*time.Second || len(runs) > 15 {
+			t.Errorf("%d runs, with pauses from %v to %v", len(runs), lo, hi)
+		}
+	})
+}
+
 func TestBackoffDoublesUpToABound(t *testing.T) {
 	t.Parallel()
 	for failures, limit := range map[int]float64{1: 0, 2: 1, 3: 2, 5: 8, 6: 16, 1000: 16} {

@@ -109,7 +109,12 @@ func (l *loop) pause(ctx context.Context) {
 	failures := l.mu.streak.failures
 	l.mu.Unlock()
 
-	timer := time.NewTimer(max(jitter(l.Every), min(backoff(failures, l.Every), l.MaxBackoff)))
+	every := l.Every
+	if l.Retry > 0 && failures > 0 && failures <= maxDoublings {
+		every = min(every, l.Retry<<(failures-1))
+	}
+
+	timer := time.NewTimer(max(jitter(every), min(backoff(failures, l.Every), l.MaxBackoff)))
 	defer timer.Stop()
 	select {
 	case <-timer.C:
