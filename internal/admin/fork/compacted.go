@@ -89,7 +89,12 @@ func (f *forkRun) mayLackKeys(p *forkedPartition) bool {
 }
 
 // warnOfKeys says what compaction may have taken from the partitions that print has shown.
-func (f *forkRun) warnOfKeys() {
+func (f *forkRun) warnOfKeys(partitions []*forkedPartition) {
+	isCompacted := func(p *forkedPartition) bool { return compactedTo(within(p.rows, p.start, p.end)) > 0 }
+	if !f.compacts && slices.ContainsFunc(partitions, isCompacted) {
+		f.say("topic %s was compacted earlier, and the fork lacks overwritten records. A fork with a cut gets those "+
+			"that are still in the bucket, by default for a day", f.topic)
+	}
 	if slices.ContainsFunc(f.shown, func(r newtopic.Range) bool { return r.MayLackKeys }) {
 		f.say("topic %s was compacted: keys that were overwritten or deleted after these offsets may be missing in "+
 			"the fork, or have an earlier value. All other keys are as they were then", f.topic)

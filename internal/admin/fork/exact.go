@@ -71,6 +71,10 @@ func (f *forkRun) chooseSegments(ctx context.Context, p *forkedPartition) (err e
 	isWhole := func() bool { return compactedTo(within(p.rows, p.start, p.end)) <= p.end }
 
 	p.rows = p.versions.upTo(p.start, p.end)
+	if p.cut && !f.compacts {
+		// The fork is to keep all records, as after a cleanup.policy that was a mistake.
+		p.rows = p.versions.oldest(p.start)
+	}
 	if !p.cut && !isWhole() {
 		if err := f.takeLater(ctx, p); err != nil {
 			return err

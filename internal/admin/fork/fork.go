@@ -264,7 +264,7 @@ func (f *forkRun) print(partitions []*forkedPartition) error {
 	if err := table.Flush(); err != nil {
 		return err
 	}
-	f.warnOfKeys()
+	f.warnOfKeys(partitions)
 	for _, line := range f.order.Warnings("the fork lacks them") {
 		f.say("%s", line)
 	}

@@ -122,7 +122,9 @@ func TestAForkUndoesOverwrites(t *testing.T) {
 	c.set("flights", "cleanup.policy=delete")
 	c.says("topic fork flights first" + c.at(5))
 	c.wantAll("first", "0:a=1 1:b=1 2:"+forgotten+"=1")
-	c.says("topic fork flights all")
+	c.says("topic fork flights whole --offset 0:7")
+	c.wantAll("whole", "0:a=1 1:b=1 2:"+forgotten+"=1 3:"+forgotten+"= 4:a=bad 5:b= 6:c=bad")
+	c.says("topic fork flights all", "was compacted earlier")
 	c.wantCompactedTo("all", 7)
 	c.wantKeys("all", "a=bad c=bad")
 
