@@ -314,7 +314,8 @@ func (c *ConsumeOptions) FindParts(ctx context.Context, names []string) ([]kafka
 	}
 	parts, err := kafkaops.PartitionRanges(ctx, leaders, c.Wanted, c.committed, c.partitions, topics)
 	for _, p := range parts {
-		if name := p.Written().PartitionName; p.To == p.End && written.At(name) > p.End {
+		name := p.Written().PartitionName
+		if (c.last || p.To == p.End) && written.At(name) > p.End {
 			fmt.Fprintf(c.decoding.notes, "warning: %s ends at an open transaction: offsets %d to %d are left out\n",
 				name.Label(), p.End, written.At(name)-1)
 		}

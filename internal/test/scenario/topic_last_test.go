@@ -36,6 +36,14 @@ func TestTheLastValueOfAKey(t *testing.T) {
 			t.Errorf("%s: exit code %d: %s", args, code, said)
 		}
 	}
+
+	open := c.newClient(kgo.TransactionalID("open"))
+	check(t, open.BeginTransaction())
+	c.put(open, "flights", "a=open")
+	said, err := allOutput(t, words("topic consume flights --last -f %o:%v -k a", "--brokers", c.addr)...)
+	if err != nil || !strings.Contains(said, "1:2") || !strings.Contains(said, "ends at an open transaction") {
+		t.Errorf("beside an open transaction: %v: %s", err, said)
+	}
 }
 
 func TestHealthNamesOverdueCompaction(t *testing.T) {
