@@ -173,13 +173,13 @@ func TestMigrateBehindADump(t *testing.T) {
 }
 
 // Brokers read segments while the indexes are built that find out what forks share: that takes long
-// where there are many. Only migrations 35, 44 and 48 wait for readers: they add columns, which takes a moment.
+// where there are many. Only migrations 35, 44, 48 and 60 wait for readers: they add columns, which takes a moment.
 func TestSegmentsAreReadWhileTheyAreIndexed(t *testing.T) {
 	testenv.CI(t)
 	t.Parallel()
 	url := testpg.URL(t)
 	reader, watcher := connect(t, url), connect(t, url)
-	for from, to := range map[int]int{24: 34, 35: 43, 44: 47, 48: migrations.Version} {
+	for from, to := range map[int]int{24: 34, 35: 43, 44: 47, 48: 59, 60: migrations.Version} {
 		migrateDown(t, url, from)
 		exec(t, reader, `BEGIN`)
 		exec(t, reader, `SELECT FROM remote_segment`)

@@ -115,8 +115,24 @@ func TestCompactedTopic(t *testing.T) {
 	for key := range strings.FieldsSeq("a a b a c") {
 		c.produce(client, 0, key)
 	}
-	c.run("upload", "compaction")
+	c.Compact(t) // it waits for the table
+	status := c.want("a a a b c", "")
+
+	testwait.Until(t, time.Minute, "compaction", func() bool {
+		c.Compact(t)
+		return c.firstKey() == "b"
+	})
+	c.check(c.Store.Reset(t.Context(), status.Table, 0))
 	c.want("a b c", "")
+}
+
+// firstKey returns the key of the first record that a consumer gets.
+func (c *cluster) firstKey() string {
+	consumer := c.client(kgo.ConsumeTopics(topic))
+	defer consumer.Close()
+	fetches := consumer.PollRecords(c.t.Context(), 1)
+	c.check(fetches.Err())
+	return string(fetches.Records()[0].Key)
 }
 
 func TestUncleanElection(t *testing.T) {

@@ -45,7 +45,8 @@ func wantFound(t *testing.T, search func(*os.File, Found) error, want ...int64) 
 	defer scratch.Close()
 	var got []int64
 	err = search(scratch, func(_ int, _ int64, v datafile.Version) { got = append(got, v.Offset) })
-	if slices.Sort(got); err != nil || !slices.Equal(got, want) {
+	slices.Sort(got)
+	if err != nil || !slices.Equal(got, want) {
 		t.Errorf("found the offsets %v, want %v: %v", got, want, err)
 	}
 }

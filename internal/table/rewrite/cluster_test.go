@@ -38,6 +38,7 @@ const topic = "orders"
 
 // A cluster is a broker whose jobs run on request, a bucket with versioning, and a topic with two partitions.
 type cluster struct {
+	built *testcluster.Cluster
 	testtable.Table
 	t        *testing.T
 	settings *config.Broker
@@ -57,7 +58,7 @@ func start(t *testing.T, enabled bool) *cluster {
 	built := testcluster.New(t, testcluster.ManualJobs(), testcluster.MockBucket(mock), testcluster.Registry(),
 		testcluster.Settings("log.segment.delete.delay.ms=0", "varve.console.local.enable=true"),
 		inprocess.Run(func(settings *config.Broker) { c.settings = settings }))
-	c.broker = built.Broker(1)
+	c.built, c.broker = built, built.Broker(1)
 	database := built.DatabaseURL()
 
 	var err error

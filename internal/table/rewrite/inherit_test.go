@@ -53,7 +53,8 @@ func (c *cluster) compactLog(partition int32) (tombstones int) {
 		fetches := consumer.PollFetches(c.t.Context())
 		c.check(fetches.Err())
 		for _, r := range fetches.Records() {
-			if offset = r.Offset; r.Value == nil {
+			offset = r.Offset
+			if r.Value == nil {
 				tombstones++
 			}
 		}
@@ -72,7 +73,8 @@ func (c *cluster) wantKeys(want string) {
 	for _, row := range c.Rows(c.t) {
 		keys = append(keys, fmt.Sprintf("%s", row["kafka_key"]))
 	}
-	if slices.Sort(keys); strings.Join(keys, " ") != want {
+	slices.Sort(keys)
+	if strings.Join(keys, " ") != want {
 		c.t.Fatalf("the table has %v, want %s", keys, want)
 	}
 }
@@ -145,7 +147,8 @@ func TestARepairBringsNoDeletedKeyBack(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			c := moved(t)
-			if discard(c); !c.latest().Building {
+			discard(c)
+			if !c.latest().Building {
 				t.Fatal("the table is not converted again")
 			}
 			c.wantKeys("kept last")

@@ -217,6 +217,13 @@ func (m *model) rebuild() {
 	maps.DeleteFunc(m.all, func(id string, w written) bool { return dropped[id] == w })
 }
 
+// deleteReplaced ends the grace of the segments that compaction and erasures have replaced.
+func (m *model) deleteReplaced() {
+	m.sql.Exec(m.t, `UPDATE remote_segment SET changed_at = now() - interval '1 hour'
+		WHERE segment_id IN (SELECT segment_id FROM remote_segment WHERE state = 2 FOR UPDATE SKIP LOCKED)`)
+	m.run("sweep")
+}
+
 func (m *model) step() {
 	switch n := m.IntN(40); {
 	case n < 8:
@@ -230,10 +237,12 @@ func (m *model) step() {
 			m.compare(false)
 		}
 	case n < 37:
-		m.catchUp() // compaction does not wait for tables
-		m.run("compaction")
+		m.catchUp() // or compaction would wait for the table
+		m.built.Compact(m.t)
 	case n < 38:
-		m.finish(m.ask(false))
+		id := m.ask(false)
+		m.await(id, "", m.deleteReplaced)
+		m.finish(id)
 		maps.DeleteFunc(m.all, func(_ string, w written) bool { return w.key == secret })
 		delete(m.latest, secret)
 	default:

@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -17,6 +18,7 @@ import (
 	"varve/internal/test/testcli"
 	"varve/internal/test/testenv"
 	"varve/internal/test/testpg"
+	"varve/internal/test/testwait"
 )
 
 // startJSON returns a cluster whose topic is compacted, and has a table with inference.
@@ -96,8 +98,21 @@ func compacted(t *testing.T) *cluster {
 	c.Update(t, c.broker.Jobs)
 	c.check(c.client.ProduceSync(t.Context(), kgo.KeyStringRecord(secret, `{"`+secret+`":1}`)).FirstErr())
 	c.Update(t, c.broker.Jobs)
-	c.run("compaction")
+	testwait.Until(t, time.Minute, "compaction", func() bool {
+		c.built.Compact(t)
+		return c.firstOffset() == 980
+	})
 	return c
+}
+
+// firstOffset returns that of the first record which a consumer gets.
+func (c *cluster) firstOffset() int64 {
+	consumer, err := kgo.NewClient(kgo.SeedBrokers(c.broker.Addr), kgo.ConsumeTopics(topic))
+	c.check(err)
+	defer consumer.Close()
+	fetches := consumer.PollRecords(c.t.Context(), 1)
+	c.check(fetches.Err())
+	return fetches.Records()[0].Offset
 }
 
 func TestEraseKeepsTheHistoryOfOtherKeys(t *testing.T) {

@@ -270,7 +270,8 @@ func play(t *testing.T, next source) (p played) {
 	for p.failure == nil {
 		s := next(w, p.steps)
 		if !w.isSetUp() && !slices.Equal(s, step{oldLevel}) {
-			if _, p.failure = attempt(w.setUp); p.failure != nil {
+			_, p.failure = attempt(w.setUp)
+			if p.failure != nil {
 				break
 			}
 		}

@@ -95,7 +95,8 @@ func TestARestoreNamesIncompleteTransactions(t *testing.T) {
 			c.create(fastUploads, "cleanup.policy="+tc.policy)
 			c.createOn("credits", []int32{1})
 			producer := c.newClient(oneEpoch, kgo.TransactionalID("till"))
-			if check(t, producer.BeginTransaction()); tc.brokers[0] == fastTails {
+			check(t, producer.BeginTransaction())
+			if tc.brokers[0] == fastTails {
 				c.blockTails()
 			}
 			c.write(producer, kgo.KeyStringRecord("k", "debit"), valueTo("credits", "credit"))
