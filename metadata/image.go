@@ -149,8 +149,8 @@ type Partition struct {
 	// BucketInSync says that the bucket has all committed records, like a member of the ISR. Until a leader has taken
 	// it out, no leader commits what the bucket lacks.
 	BucketInSync bool `json:",omitempty"`
-	// CompactedOffset is how far compaction in the bucket has looked for later records. Below it only the bucket counts.
-	// It rises with the edit of the segments, without a new epoch, and falls if Postgres forgets that edit.
+	// CompactedOffset is how far compaction in the bucket has looked for later records. Below it only the bucket
+	// counts. It rises with the edit of the segments, without a new epoch, and falls if Postgres forgets that edit.
 	CompactedOffset int64 `json:",omitempty"`
 }
 

@@ -48,8 +48,8 @@ type RemoteSegment struct {
 	// those of Objects count.
 	StoredBytes  int64
 	StorageClass string
-	// CompactedTo is the offset up to which compaction has looked for later records: the segment may lack some in favour
-	// of those, so a log with it has to reach that far. 0: it has all its records, or belongs to a copy.
+	// CompactedTo is the offset up to which compaction has looked for later records: the segment may lack some in
+	// favour of those, so a log with it has to reach that far. 0: it has all its records, or belongs to a copy.
 	CompactedTo int64 `json:",omitempty"`
 }
 

@@ -91,7 +91,8 @@ func (s compactingStack) want(want ...string) {
 func (s compactingStack) age(d time.Duration) {
 	s.t.Helper()
 	testpg.Exec(s.t, s.database, fmt.Sprintf(`
-		UPDATE compaction SET pending_at = pending_at - interval '%[1]d s', horizon_at = horizon_at - interval '%[1]d s';
+		UPDATE compaction SET pending_at = pending_at - interval '%[1]d s',
+			horizon_at = horizon_at - interval '%[1]d s';
 		ALTER TABLE remote_segment DISABLE TRIGGER remote_segment_shared;
 		UPDATE remote_segment SET changed_at = changed_at - interval '%[1]d s',
 			created_at = created_at - interval '%[1]d s', claimed_until = claimed_until - interval '%[1]d s'
@@ -293,7 +294,8 @@ func TestAnInputThatAForkSharesHoldsNoTombstoneBack(t *testing.T) {
 	s.put("a=1")
 	shared := s.live()[0]
 	testpg.Exec(t, s.database, `INSERT INTO remote_segment (segment_id, topic_id, partition, base_offset, end_offset,
-		leader_epoch, state, uploader, shares) SELECT gen_random_uuid(), gen_random_uuid(), 0, 0, 1, 0, 1, -1, segment_id
+		leader_epoch, state, uploader, shares)
+		SELECT gen_random_uuid(), gen_random_uuid(), 0, 0, 1, 0, 1, -1, segment_id
 		FROM remote_segment`)
 	s.put("a", "b=1")
 	s.compact()

@@ -12,7 +12,8 @@ import (
 	"varve/tiering/internal/manifest"
 )
 
-// compactions is what a cloud knows of compaction in the bucket. The tests in compact_test.go hold Postgres to the same.
+// compactions is what a cloud knows of compaction in the bucket. The tests in compact_test.go hold Postgres to the
+// same.
 type compactions struct {
 	clock           func() time.Time // nil: times do not matter
 	ticks           time.Duration

@@ -24,7 +24,10 @@ const (
 const Prefix = "tables/"
 
 // These begin the names of a latest-value table's delete files. A data file has at most one of each. See latest.File.
-const SupersededDeletes, HiddenDeletes = "superseded", "hidden"
+const (
+	SupersededDeletes = "superseded"
+	HiddenDeletes     = "hidden"
+)
 
 // TopicPrefix begins the keys of every table that a topic has ever had.
 func TopicPrefix(topic metadata.TopicID) string { return Prefix + topic.String() + "/" }

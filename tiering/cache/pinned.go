@@ -34,7 +34,7 @@ func newPin(owner metadata.TopicPartition, length int64) pin {
 }
 
 func pinnedFile(owner metadata.TopicPartition, k Key) string {
-	return fmt.Sprintf("%s-%d-%s-%d%s", uuid.UUID(owner.TopicID), owner.Partition, k.Segment, k.Chunk, pinnedSuffix)
+	return fmt.Sprintf("%s-%d-%s-%d%s", owner.TopicID, owner.Partition, k.Segment, k.Chunk, pinnedSuffix)
 }
 
 // parsePinned is the inverse of pinnedFile.
@@ -48,7 +48,7 @@ func parsePinned(name string) (owner metadata.TopicPartition, k Key, ok bool) {
 	topic, _ := uuid.Parse(name[:idLength])
 	digits, rest, _ := strings.Cut(name[idLength+1:], "-")
 	partition, _ := strconv.ParseInt(digits, 10, 32)
-	owner = metadata.TopicPartition{TopicID: metadata.TopicID(topic), Partition: int32(partition)}
+	owner = metadata.TopicPartition{TopicID: topic, Partition: int32(partition)}
 	k, _ = parseKey(strings.TrimSuffix(rest, pinnedSuffix) + suffix)
 	return owner, k, pinnedFile(owner, k) == name
 }

@@ -58,7 +58,8 @@ const (
 	MirrorContexts Level = 5
 	// BucketInSync lets the bucket join the ISR. Older brokers would neither take it out nor obey a fence.
 	BucketInSync = MirrorContexts
-	// BucketCompaction lets leaders compact in the bucket. Older brokers would compact their own logs, and upload those.
+	// BucketCompaction lets leaders compact in the bucket. Older brokers would compact their own logs, and upload
+	// those.
 	BucketCompaction = MirrorContexts
 	// DecodedKeys lets tables and erasures compare decoded keys. Older brokers would compare their bytes.
 	DecodedKeys = MirrorContexts

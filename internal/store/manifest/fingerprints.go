@@ -16,7 +16,7 @@ func (s *Store) LiveFingerprints(ctx context.Context,
 	partitions []metadata.TopicPartition) (map[metadata.TopicPartition]int64, error) {
 	topics, numbers := make([]uuid.UUID, len(partitions)), make([]int32, len(partitions))
 	for i, tp := range partitions {
-		topics[i], numbers[i] = uuid.UUID(tp.TopicID), tp.Partition
+		topics[i], numbers[i] = tp.TopicID, tp.Partition
 	}
 
 	hashes := map[metadata.TopicPartition]int64{}

@@ -71,7 +71,8 @@ func (t *turn) leavePending(ctx context.Context, offset int64) error {
 		return nil
 	}
 
-	// The pass has left out the segments below the log start. The horizon waits for them only if they are doomed by now.
+	// The pass has left out the segments below the log start. The horizon waits for them only if they are doomed by
+	// now.
 	first, err := t.Config.Manifest.LiveSegments(ctx, t.partition.Key(), 0, 1)
 	if err != nil || len(first) > 0 && first[0].EndOffset <= t.partition.Offsets().LogStart {
 		return err

@@ -129,7 +129,8 @@ func (r *resolver) resolve(ctx context.Context) error {
 
 var errTooManyKeys = errors.New("the keys do not fit into memory")
 
-// resolvePart resolves the keys of s whose hash is part modulo parts. If they are too many, it takes each half by itself.
+// resolvePart resolves the keys of s whose hash is part modulo parts. If they are too many, it takes each half by
+// itself.
 func (r *resolver) resolvePart(s *shard, part, parts uint64) error {
 	clear(r.latest)
 	err := r.resolveEntries(s.buffer, part, parts)
@@ -151,7 +152,8 @@ func (r *resolver) resolvePart(s *shard, part, parts uint64) error {
 	return r.resolvePart(s, part+parts, 2*parts)
 }
 
-// resolveEntries goes from the newest entry to the oldest, so the first committed record of a key is the one that stays.
+// resolveEntries goes from the newest entry to the oldest, so the first committed record of a key is the one that
+// stays.
 func (r *resolver) resolveEntries(entries []byte, part, parts uint64) error {
 	for at := len(entries) - entryBytes; at >= 0; at -= entryBytes {
 		hash := keyHash{binary.LittleEndian.Uint64(entries[at:]), binary.LittleEndian.Uint64(entries[at+8:])}

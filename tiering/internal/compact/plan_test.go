@@ -19,7 +19,8 @@ var noon = time.Date(2027, 1, 1, 12, 0, 0, 0, time.UTC)
 func rowsOf(sizes ...int64) (rows []metadata.RemoteSegment) {
 	for i, size := range sizes {
 		at := noon.Add(time.Duration(i+1-len(sizes)) * time.Hour)
-		rows = append(rows, metadata.RemoteSegment{BaseOffset: int64(10 * i), EndOffset: int64(10*i + 10), LogBytes: size,
+		rows = append(rows, metadata.RemoteSegment{BaseOffset: int64(10 * i), EndOffset: int64(10*i + 10),
+			LogBytes:     size,
 			MaxTimestamp: at.UnixMilli()})
 	}
 	return rows
@@ -46,7 +47,8 @@ func TestAPassIsDueByKafkasSettings(t *testing.T) {
 		"many behind a large state":   {clean: 1 << 30, dirty: rowsOf(make([]int64, manySegments)...)},
 		"after an unfinished pass":    {clean: 100, dirty: rowsOf(1), unfinished: true, want: 1},
 	} {
-		cfg := &config.Topic{MinCleanableDirtyRatio: .5, MinCompactionLagMs: c.minLag, MaxCompactionLagMs: math.MaxInt64}
+		cfg := &config.Topic{MinCleanableDirtyRatio: .5, MinCompactionLagMs: c.minLag,
+			MaxCompactionLagMs: math.MaxInt64}
 		if c.maxLag > 0 {
 			cfg.MaxCompactionLagMs = c.maxLag
 		}

@@ -47,11 +47,13 @@ func (c *States) Change(tp metadata.TopicPartition, now time.Time, f func(*State
 	f(c.mu.byPartition[tp])
 }
 
+// Get returns a copy of the state of tp, which begins now if there is none.
 func (c *States) Get(tp metadata.TopicPartition, now time.Time) (state State) {
 	c.Change(tp, now, func(s *State) { state = *s })
 	return state
 }
 
+// NoteReplaced begins the state of tp anew, because its copy was replaced now.
 func (c *States) NoteReplaced(tp metadata.TopicPartition, now time.Time) {
 	c.Change(tp, now, func(s *State) { *s = State{Since: now, Replaced: now} })
 }

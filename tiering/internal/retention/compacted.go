@@ -8,8 +8,8 @@ import (
 )
 
 // compactedOffsets remembers since when partitions are compacted how far. A segment that compaction writes again and
-// again is never older than the lag of a standby, although the standby has known its offsets for long. It belongs to the
-// goroutine of TrimPass.
+// again is never older than the lag of a standby, although the standby has known its offsets for long. It belongs to
+// the goroutine of TrimPass.
 type compactedOffsets struct {
 	last, current map[metadata.TopicPartition]compactedSince // by the last pass of trimming, and by this one
 }

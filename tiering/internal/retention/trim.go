@@ -145,8 +145,8 @@ func (h holdings) TrimTo(has tier.Coverage) int64 {
 	return to
 }
 
-// isCovered reports whether s is sealed, and the bucket has all that is served of it. Below the compacted offset no disk
-// can fill a gap, so none waits for that.
+// isCovered reports whether s is sealed, and the bucket has all that is served of it. Below the compacted offset no
+// disk can fill a gap, so none waits for that.
 func (h holdings) isCovered(s commitlog.SegmentInfo, has tier.Coverage) bool {
 	return s.Sealed && has.Holds(max(s.BaseOffset, h.LogStart, h.compacted), s.EndOffset)
 }

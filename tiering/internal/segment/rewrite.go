@@ -109,8 +109,8 @@ func (r Rewrite) copyBatches(ctx context.Context, i int, input *metadata.RemoteS
 	return size, err
 }
 
-// takeBundle adds to b the aborted transactions of an input, whose offsets are absolute. What is known at the end of the
-// last input is known at the end of all.
+// takeBundle adds to b the aborted transactions of an input, whose offsets are absolute. What is known at the end of
+// the last input is known at the end of all.
 func (r Rewrite) takeBundle(ctx context.Context, b *Bundle, input *metadata.RemoteSegment, isLast bool) (err error) {
 	if !input.HasTxnIndex && !isLast {
 		return nil

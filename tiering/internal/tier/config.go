@@ -105,8 +105,8 @@ type Config struct {
 	Disk *reserve.Ledger
 	// Hub connects the tier with the partitions that replicate through the bucket. nil: there are none.
 	Hub *bucketpath.Hub
-	// Cleaner returns the memory for the keys of a pass of compaction in bytes, and how many bytes per second passes may
-	// read and write. nil: 128 MiB, and no limit.
+	// Cleaner returns the memory for the keys of a pass of compaction in bytes, and how many bytes per second passes
+	// may read and write. nil: 128 MiB, and no limit.
 	Cleaner func() (memory int64, bytesPerSecond float64)
 	// Converted tells compaction what the tables of a topic still need. nil: there are none.
 	Converted func(context.Context, metadata.TopicPartition) (table.Converted, error)
