@@ -108,7 +108,8 @@ func (d *deployment) compactInBucket() {
 	client := d.newClient()
 	defer client.Close()
 	d.fill(changelog)
-	d.send(client, changelog, false, &kgo.Record{Key: []byte("released")}, kgo.KeyStringRecord("last", "handed over"))
+	d.send(client, changelog, false, &kgo.Record{Key: []byte("released")})
+	d.send(client, changelog, false, kgo.KeyStringRecord("last", "handed over")) // the last batch keeps tombstones
 	d.awaitUploads()
 	d.awaitNone(`SELECT count(*) FROM remote_segment WHERE state = 1 AND reason = $1`, metadata.CopyOfCompacted)
 
