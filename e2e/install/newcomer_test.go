@@ -164,5 +164,8 @@ func (n newcomer) tables() {
 		n.run("newcomer", `duckdb -json -init varve.sql -c "`+query+`"`, want)
 	}
 	n.does("Latest values", "lamp", " 2 ")
+	n.next("Debezium") // these two need a connector: see TestTableEqualsItsSource
+	n.next("Debezium")
+	n.does("Keys", " 512 ")
 	n.interrupt(dev)
 }
