@@ -4,8 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
+	"net/http"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"time"
 
@@ -183,4 +186,23 @@ func createTopic(addr, name string, partitions int, configs map[string]*string) 
 		}
 		return nil
 	})
+}
+
+// metricsOf returns the metrics of the broker with that HTTP address. Labels are part of their names.
+func metricsOf(addr string) (map[string]float64, error) {
+	answer, err := http.Get("http://" + addr + "/metrics")
+	if err != nil {
+		return nil, err
+	}
+	defer answer.Body.Close()
+	page, err := io.ReadAll(answer.Body)
+
+	values := map[string]float64{}
+	for line := range strings.Lines(string(page)) {
+		name, value, _ := strings.Cut(strings.TrimSpace(line), " ")
+		if number, err := strconv.ParseFloat(value, 64); err == nil {
+			values[name] = number
+		}
+	}
+	return values, err
 }

@@ -254,12 +254,12 @@ func manySegments(h *history) (figures, error) {
 // awaitRetention waits for the end of a pass of retention, and returns how many seconds it took.
 func (h *history) awaitRetention() (seconds float64, err error) {
 	const count, sum = "varve_tier_retention_seconds_count", "varve_tier_retention_seconds_sum"
-	before, err := h.metrics()
+	before, err := metricsOf(h.broker.HTTP)
 	if err != nil {
 		return 0, err
 	}
 	err = testwait.Retry(historyPatience, 500*time.Millisecond, func() error {
-		now, err := h.metrics()
+		now, err := metricsOf(h.broker.HTTP)
 		if err == nil && now[count] == before[count] {
 			err = errors.New("no pass of retention has ended")
 		}

@@ -4,12 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
-	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
-	"strconv"
 	"strings"
 	"time"
 
@@ -269,25 +266,6 @@ func (h *history) awaitCheckpoint(before int64) error {
 		return errors.New("the broker has written no checkpoint")
 	}
 	return nil
-}
-
-// metrics returns the values of the broker's metrics that have no labels.
-func (h *history) metrics() (map[string]float64, error) {
-	answer, err := http.Get("http://" + h.broker.HTTP + "/metrics")
-	if err != nil {
-		return nil, err
-	}
-	defer answer.Body.Close()
-	page, err := io.ReadAll(answer.Body)
-
-	values := map[string]float64{}
-	for line := range strings.Lines(string(page)) {
-		name, value, _ := strings.Cut(strings.TrimSpace(line), " ")
-		if number, err := strconv.ParseFloat(value, 64); err == nil {
-			values[name] = number
-		}
-	}
-	return values, err
 }
 
 // A usage is how many seconds of CPU the broker and Postgres have used.

@@ -65,6 +65,8 @@ func main() {
 	flag.Int64Var(&o.pretouchMB, "pretouch", 6144, "MB of page cache made real before each run, at most")
 	flag.DurationVar(&o.warm, "warm", 30*time.Second,
 		"max warm-up of Kafka on a load; a cold JVM gets 2 to 3.5 times that")
+	compare := flag.String("compare", "", "comma-separated varve binaries that run sustained loads in short turns "+
+		"(default: -measures "+comparedMeasures+" -pairs 3 -length 6s)")
 	list := flag.Bool("list", false, "describe the measures")
 	disk := flag.String("serve-disk", "", "internal: serve the simulated disk in this directory")
 	o.clusterOptions.flags()
@@ -79,6 +81,11 @@ func main() {
 		}
 	case *disk != "":
 		err = serveDisk(*disk)
+	case *compare != "":
+		if !isFlagSet("pairs") {
+			o.pairs = comparedPairs
+		}
+		err = o.compare(strings.Split(*compare, ","))
 	default:
 		err = o.run()
 	}
@@ -86,6 +93,11 @@ func main() {
 		fmt.Fprintln(os.Stderr, "bench:", err)
 		os.Exit(1)
 	}
+}
+
+func isFlagSet(name string) (set bool) {
+	flag.Visit(func(f *flag.Flag) { set = set || f.Name == name })
+	return set
 }
 
 func (o options) run() (err error) {

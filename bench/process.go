@@ -149,3 +149,15 @@ func cpuTogether(pids []int) (sum float64) {
 	}
 	return sum
 }
+
+// readsAndWrites returns how many system calls of these two kinds process pid has made.
+func readsAndWrites(pid int) (calls float64, ok bool) {
+	for _, name := range []string{"syscr", "syscw"} {
+		n, err := strconv.ParseFloat(procValue(fmt.Sprintf("%d/io", pid), name+`: (\d+)`), 64)
+		if err != nil {
+			return 0, false
+		}
+		calls += n
+	}
+	return calls, true
+}

@@ -23,13 +23,26 @@ type result struct {
 // A series is one figure of several runs. It is empty if the figure is unknown.
 type series []float64
 
-func (r result) series(system, figure string) (s series) {
-	for _, f := range r.bySystem[system] {
+func (r result) series(system, figure string) series { return seriesOf(r.bySystem[system], figure) }
+
+func seriesOf(runs []figures, figure string) (s series) {
+	for _, f := range runs {
 		if v, ok := f[figure]; ok {
 			s = append(s, v)
 		}
 	}
 	return s
+}
+
+// dividedBy returns the ratios run by run. It is empty if one of them is unknown.
+func (s series) dividedBy(other series) (ratios series) {
+	if len(s) != len(other) || slices.Contains(other, 0) {
+		return nil
+	}
+	for i := range s {
+		ratios = append(ratios, s[i]/other[i])
+	}
+	return ratios
 }
 
 // String returns median (lowest–highest).

@@ -75,6 +75,7 @@ type sustainedRun struct {
 	load          *sustainedLoad
 	logs, buckets string
 	brokers       map[string]*broker // by product
+	quick         bool               // the turns are those of -compare
 }
 
 // measureSustained gives each system of m a warm-up, and then turns of length; 0: a minute.
@@ -84,16 +85,17 @@ func (o options) measureSustained(base string, m measure, length time.Duration) 
 	s := &sustainedRun{options: o, load: m.sustained, logs: filepath.Join(base, m.name), buckets: bucketsOf(base),
 		brokers: map[string]*broker{}}
 	r.err = s.measure(&r)
-	for product, b := range s.brokers {
-		if product == "kafka" {
-			r.err = errors.Join(r.err, b.kill())
-			_ = b.stop() // only releases its ports
-		} else {
-			r.err = errors.Join(r.err, b.stop())
-		}
-	}
+	s.kill()
 	r.err = errors.Join(r.err, os.RemoveAll(s.logs), os.RemoveAll(s.buckets))
 	return r
+}
+
+// kill ends the brokers, whose data nobody needs any more.
+func (s *sustainedRun) kill() {
+	for _, b := range s.brokers {
+		_ = b.kill() // fails if the broker has ended, which has failed its turn
+		_ = b.stop() // ends its Postgres, and releases its ports
+	}
 }
 
 func bucketsOf(base string) string { return filepath.Join(*bucketDir, filepath.Base(base)+"-buckets") }
@@ -139,35 +141,59 @@ func (s *sustainedRun) measure(r *result) (err error) {
 }
 
 func (s *sustainedRun) prepare(name string) (sustainedTurn, error) {
-	product, _, _ := strings.Cut(name, "-")
-	dir := filepath.Join(s.logs, product)
-	if err := os.MkdirAll(dir, 0o755); err != nil || product == "disk" {
-		return diskTurn(dir, s.load.records*recordSize), err
+	if name == "disk" {
+		return diskTurn(s.logs, s.load.records*recordSize), os.MkdirAll(s.logs, 0o755)
 	}
+	t, err := s.topicOf(name)
+	return t.turn, err
+}
+
+// topicOf makes the topic of a system, and starts its broker unless that runs.
+func (s *sustainedRun) topicOf(name string) (*tieredTopic, error) {
+	product, _, _ := strings.Cut(name, "-")
 	if s.brokers[product] == nil {
-		b, err := s.start(product, dir, filepath.Join(s.buckets, product))
+		b, err := s.start(product, filepath.Join(s.logs, product), filepath.Join(s.buckets, product))
 		if err != nil {
 			return nil, err
 		}
 		s.brokers[product] = b
 	}
-	t, err := newTieredTopic(s.brokers[product], name, s.load, variants[name].setting)
-	if err == nil && s.load.beside != nil {
-		err = t.addHistory(s.sizeMB * 1e6 / 2)
+
+	setting := variants[name].setting
+	if s.quick {
+		setting = "local.retention.bytes=-2" // the disk keeps everything
 	}
-	return t.turn, err
+	t, err := newTieredTopic(s.brokers[product], name, s.load, setting)
+	if err == nil && s.load.beside != nil {
+		err = t.addHistory(s.historyBytes())
+	}
+	return t, err
+}
+
+// historyBytes is the size of the topic that a sideLoad works on.
+func (s *sustainedRun) historyBytes() int64 {
+	if s.quick {
+		return s.sizeMB * 1e6 / 4
+	}
+	return s.sizeMB * 1e6 / 2
 }
 
 // start runs a broker that uploads and trims within seconds, as the script has Kafka do.
 func (s *sustainedRun) start(product, dir, bucket string) (*broker, error) {
-	if err := os.MkdirAll(bucket, 0o755); err != nil {
+	if err := errors.Join(os.MkdirAll(dir, 0o755), os.MkdirAll(bucket, 0o755)); err != nil {
 		return nil, err
 	}
 	if product == "kafka" {
 		return startKafkaWithTLS(s.kafka, s.varve, dir, "--tiered", "rsm.config.dir="+bucket)
 	}
-	return startVarveWithTLS(s.varve, dir, "varve.bucket.url=file://"+bucket, "varve.metadata.standby.lag.ms=0",
-		"remote.log.manager.task.interval.ms=1000", "varve.console.local.enable=true", "varve.api.erase.enable=true")
+
+	settings := []string{"varve.bucket.url=file://" + bucket, "varve.metadata.standby.lag.ms=0",
+		"remote.log.manager.task.interval.ms=1000", "varve.console.local.enable=true", "varve.api.erase.enable=true"}
+	if s.quick && s.load.beside != nil { // each cache holds half of the history, as in the long form
+		settings = append(settings, fmt.Sprint("varve.tier.cache.bytes=", s.historyBytes()/2),
+			fmt.Sprint("varve.tier.cache.memory.bytes=", s.historyBytes()/2))
+	}
+	return startVarveWithTLS(s.varve, dir, settings...)
 }
 
 // diskTurn appends pieces of size bytes to a file at liveRate. Those that are due share a sync.

@@ -129,6 +129,29 @@ func (t *tieredTopic) settle() error {
 }
 
 func (t *tieredTopic) turn(length time.Duration) (f figures, requests []pacedRequest, err error) {
+	f = figures{}
+	err = t.whileLoaded(f, func(context.Context) error {
+		if t.conns == 0 {
+			return t.measure(f, func() (err error) {
+				requests, err = t.offer(length)
+				return err
+			})
+		}
+		time.Sleep(length / 6) // until the backlog has its size
+		return t.measure(f, func() error {
+			time.Sleep(length)
+			return nil
+		})
+	})
+	if err != nil {
+		return nil, nil, err
+	}
+	return f, requests, t.settle()
+}
+
+// whileLoaded calls work while the saturating producers and the sideLoad run, if the load has them. It adds the rate
+// of the latter to f. The context of work ends if they fail.
+func (t *tieredTopic) whileLoaded(f figures, work func(context.Context) error) error {
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
 	others, ctx := errgroup.WithContext(ctx)
@@ -139,49 +162,40 @@ func (t *tieredTopic) turn(length time.Duration) (f figures, requests []pacedReq
 			return err
 		})
 	}
-
-	work := func() (err error) {
-		requests, err = t.offer(length)
-		return err
-	}
 	if t.conns > 0 {
 		t.saturate(ctx, others)
-		time.Sleep(length / 6) // until the backlog has its size
-		work = func() error {
-			time.Sleep(length)
-			return nil
-		}
 	}
 
-	f, err = t.measure(work)
+	err := work(ctx)
 	cancel()
-	if err := errors.Join(err, others.Wait()); err != nil {
-		return nil, nil, err
-	}
+	err = errors.Join(err, others.Wait())
 	if beside > 0 {
 		f[besideRate] = beside / 1e6
 	}
-	return f, requests, t.settle()
+	return err
 }
 
-func (t *tieredTopic) measure(work func() error) (figures, error) {
+func (t *tieredTopic) pids() []int { return []int{t.pid} }
+
+// measure adds the figures of work to f.
+func (t *tieredTopic) measure(f figures, work func() error) error {
 	const mbPerRecord = recordSize / 1e6
 	before, err := t.uploaded()
-	acked, s := t.acked.Load(), begin(t.pid)
+	acked, s := t.acked.Load(), begin(t.pids()...)
 	err = errors.Join(err, work())
 	wall, cpu := s.end()
 	mb := float64(t.acked.Load()-acked) * mbPerRecord
 	after, failed := t.uploaded()
 	uploadedMB := float64(after-before) * mbPerRecord
 
-	f := figures{mbPerSecond: mb / wall, cpuPerGB: 1000 * cpu / mb}
+	f[mbPerSecond], f[cpuPerGB] = mb/wall, 1000*cpu/mb
 	if t.tiered {
 		f[backlogMB] = mb - uploadedMB
 	}
 	if t.conns > 0 {
 		f[mbPerSecond] = min(mb, uploadedMB) / wall
 	}
-	return f, errors.Join(err, failed)
+	return errors.Join(err, failed)
 }
 
 // offer produces at liveRate.
@@ -200,13 +214,17 @@ func (t *tieredTopic) offer(length time.Duration) ([]pacedRequest, error) {
 // saturate starts producers that are as fast as the uploads allow, until ctx ends.
 func (t *tieredTopic) saturate(ctx context.Context, all *errgroup.Group) {
 	all.Go(func() error {
-		for recent := []int64{}; ctx.Err() == nil; time.Sleep(backlogPoll) {
+		for recent := []int64{}; ctx.Err() == nil; {
 			now, err := t.uploaded()
 			if err != nil {
 				return err
 			}
 			recent = append(recent[max(0, len(recent)-int(backlogWindow/backlogPoll)):], now)
 			t.maxAcked.Store(now + t.maxWaiting() + now - recent[0])
+			select {
+			case <-ctx.Done():
+			case <-time.After(backlogPoll):
+			}
 		}
 		return nil
 	})
@@ -229,6 +247,7 @@ func (t *tieredTopic) saturate(ctx context.Context, all *errgroup.Group) {
 type jsonFrames struct {
 	all         [][]byte
 	partitionAt int // position in each
+	batchBytes  int // mean size of their batches
 }
 
 // jsonKeys is how many records jsonFrames have, each with a key of its own.
@@ -249,6 +268,7 @@ func newJSONFrames(topic string, records int) (f jsonFrames) {
 			return []byte(jsonKey(n)), value
 		})))
 	}
+	f.batchBytes = len(slices.Concat(f.all...))/len(f.all) - len(produceFrame(topic, 0, nil))
 	for a, b := produceFrame(topic, 0, nil), produceFrame(topic, -1, nil); a[f.partitionAt] == b[f.partitionAt]; {
 		f.partitionAt++
 	}

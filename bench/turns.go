@@ -24,7 +24,10 @@ func medianPercent(a, b []float64) float64 {
 	return median(percents)
 }
 
-func median(values []float64) float64 { return slices.Sorted(slices.Values(values))[len(values)/2] }
+func median(values []float64) float64 {
+	sorted := slices.Sorted(slices.Values(values))
+	return (sorted[(len(sorted)-1)/2] + sorted[len(sorted)/2]) / 2
+}
 
 // shortTurn is the length of a turn where latencies are compared.
 const shortTurn = 250 * time.Millisecond

@@ -2,7 +2,13 @@
 
 package main
 
-import "errors"
+import (
+	"errors"
+	"os"
+	"time"
+)
+
+func sleepUntil(t time.Time) { time.Sleep(time.Until(t)) }
 
 func diskLimits(*deployment) (figures, error) { return nil, nil }
 
@@ -11,3 +17,7 @@ func mountSlowDisk(string) (string, func() error, error) { return "", nil, error
 func serveDisk(string) error { return errors.ErrUnsupported }
 
 func unmountUnder(string) error { return nil }
+
+func openSyscallCounters(int) ([]*os.File, error) { return nil, errors.ErrUnsupported }
+
+func readSyscallCounters([]*os.File) (float64, error) { return 0, errors.ErrUnsupported }
