@@ -1,0 +1,162 @@
+package where
+
+import (
+	"encoding/json"
+	"math/rand/v2"
+	"strings"
+	"testing"
+)
+
+const order = `{"id":9007199254740993,"status":"PAID","city":"Z\u00fcrich","n\u0061me":"Ann \"A\" Lee",` +
+	`"items":[{"sku":"a-1","cents":499},{"sku":"b-2","cents":"12.5e1"}],"note":"leave it at the door, please"}`
+
+// The words of which clauses and values are made. They differ in spelling, or barely in meaning.
+var (
+	names   = []string{`"a"`, `"\u0061"`, `"b"`, `"0"`, `"1"`, `"01"`, `""`, `"\\"`, "\"\xff\"", `"\ufffd"`, `"\ud800"`}
+	numbers = []string{"0", "-0", "0.0e5", "1", "1.0", "10e-1", "0.1E+1", "-1", "-1.5", "-15", "1.1", "1.10", "0.011e2",
+		"0.01", "100", "9007199254740993", "9007199254740992", "1e400", "10e399", "1e-400", "1e0000002", "1e999999",
+		"1e999999999", "2e999999999", "1e-999999999", "1e9999999999", "0e99999999999999999999",
+		strings.Repeat("9", 70), strings.Repeat("9", 69) + "8", strings.Repeat("9", 71)}
+	words = []string{"true", "false", "null", `"true"`, `"null"`, `"1"`, `"1.0"`, `"\u0031"`, `" 1"`, `"01"`, `"1."`,
+		`"1e"`, `"1e+"`, `"-"`, `"+1"`, `"Inf"`, `"1e5x"`, `"{}"`, `"]\"}"`, `"\\\\"`, `"ü"`, `"\u00FC"`, `"😀"`,
+		`"\ud83d\ude00"`, `"\ud83d\ud83d\ude00"`, `"\ude00x"`, `"\ud83d\n"`, "\"\xe2\x82\"", `"\/\b\f\n\r\t"`}
+	operators = []string{"=", "==", ":", "!=", "<", "<=", ">", ">="}
+)
+
+type generator struct{ *rand.Rand }
+
+func (g generator) pick(from ...string) string { return from[g.IntN(len(from))] }
+
+func (g generator) space() string { return g.pick("", "", "", " ", "\r\n\t") }
+
+func (g generator) name() string { return g.pick(`"a"`, `"0"`, g.pick(names...)) }
+
+func (g generator) scalar() string {
+	return g.pick(g.pick(numbers...), g.pick(numbers...), g.pick(words...), g.pick(names...))
+}
+
+func (g generator) value(depth int) string {
+	if depth == 0 {
+		return g.space() + g.scalar() + g.space()
+	}
+	isObject := g.IntN(3) > 0
+	members := make([]string, g.IntN(5))
+	for i := range members {
+		members[i] = g.value(g.IntN(depth))
+		if isObject {
+			members[i] = g.space() + g.name() + g.space() + ":" + members[i]
+		}
+	}
+	if isObject {
+		return g.space() + "{" + strings.Join(members, ",") + g.space() + "}" + g.space()
+	}
+	return g.space() + "[" + strings.Join(members, ",") + g.space() + "]" + g.space()
+}
+
+func (g generator) comparison() string {
+	return g.name() + g.pick("", "", "[1]", "."+g.name()) + " " + g.pick(operators...) + " " + g.scalar()
+}
+
+// compareWithReference returns whether the value matches.
+func compareWithReference(t *testing.T, text, value string) bool {
+	t.Helper()
+	clause, err := Parse(text)
+	if err != nil || clause == nil {
+		return false
+	}
+	data := append([]byte{}, value...)
+	matches, unreadable := clause.Check(data)
+	if matches != referenceMatch(clause, data) || unreadable == json.Valid(data) {
+		t.Fatalf("%q on %.300q: matches %v, unreadable %v", text, value, matches, unreadable)
+	}
+	return matches
+}
+
+func TestMatchesAsTheReference(t *testing.T) {
+	t.Parallel()
+	g := generator{rand.New(rand.NewPCG(1, 2))}
+	matches := 0
+	for range 20_000 {
+		value := g.value(1 + g.IntN(3))
+		if g.IntN(8) == 0 {
+			at := g.IntN(len(value))
+			value = value[:at] + g.pick("", `"`, `\`, ",", "}", "\x00") + value[at+1:]
+		}
+		if compareWithReference(t, g.comparison()+g.pick("", "", " and "+g.comparison()), value) {
+			matches++
+		}
+	}
+	if matches < 500 {
+		t.Errorf("only %d values match", matches)
+	}
+}
+
+func TestScalarsCompareAsInTheReference(t *testing.T) {
+	t.Parallel()
+	scalars := append(append([]string{}, numbers...), words...)
+	for _, field := range scalars {
+		for _, operand := range scalars {
+			compareWithReference(t, "a = "+operand, `{"a":`+field+`}`)
+			compareWithReference(t, "a < "+operand, `{"a":`+field+`}`)
+		}
+	}
+}
+
+func FuzzCheck(f *testing.F) {
+	nested := func(depth int) string {
+		return `{"a":1,"b":` + strings.Repeat("[", depth-1) + strings.Repeat("]", depth-1) + "}"
+	}
+	for _, value := range []string{`{"a":1,"a":2}`, `{"a":2,"\u0061":1}`, `{"a":1,"b":}`, `{"a":1}x`, `{"a":1}{}`,
+		`{"a":1,}`, "{\"a\":1,\"b\":\"\xff\"}", "\ufeff{\"a\":1}", "", " ", "1", `"a"`, nested(10_000), nested(10_001)} {
+		f.Add("a = 1", value)
+	}
+	f.Add(`items[1].cents >= 125 and name = "Ann \"A\" Lee" and city != Bern`, order)
+	f.Add(`a = "{}" and b != 1`, `{"a":{},"b":[ 1 ]}`)
+	f.Fuzz(func(t *testing.T, text, value string) { compareWithReference(t, text, value) })
+}
+
+func TestTombstonesAreReadable(t *testing.T) {
+	t.Parallel()
+	if matches, unreadable := mustParse(t, "a != 1").Check(nil); matches || unreadable {
+		t.Errorf("matches %v, unreadable %v", matches, unreadable)
+	}
+}
+
+func mustParse(t testing.TB, text string) Clause {
+	t.Helper()
+	clause, err := Parse(text)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return clause
+}
+
+// TestMatchDoesNotAllocate is not parallel, because it counts the allocations of the process.
+func TestMatchDoesNotAllocate(t *testing.T) {
+	value := []byte(order)
+	for text, want := range map[string]bool{"status = FAILED": false, "missing.a = 1": false,
+		`id > 9007199254740992 and city = Zürich and name >= Ann and items[1].cents <= 1.25e2`: true} {
+		clause := mustParse(t, text)
+		allocations := testing.AllocsPerRun(1000, func() {
+			if clause.Match(value) != want {
+				t.Fatalf("%s: want %v", text, want)
+			}
+		})
+		if allocations > 0 {
+			t.Errorf("%s: %v allocations", text, allocations)
+		}
+	}
+}
+
+func BenchmarkMatch(b *testing.B) {
+	clause, value := mustParse(b, "items[0].cents > 500"), []byte(order)
+	for name, match := range map[string]func(Clause, []byte) bool{"scan": Clause.Match, "reference": referenceMatch} {
+		b.Run(name, func(b *testing.B) {
+			b.ReportAllocs()
+			b.SetBytes(int64(len(value)))
+			for b.Loop() {
+				match(clause, value)
+			}
+		})
+	}
+}
