@@ -1,6 +1,7 @@
 package serde
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"strings"
@@ -15,21 +16,47 @@ import (
 // TopicSubject returns the subject of a topic's field, in the context that the topic's settings name. It has no
 // context if the topic does not exist or the caller may not read its settings.
 func TopicSubject(ctx context.Context, kafka kmsg.Requestor, topic string, field Field) (string, error) {
+	settings, err := topicSettings(ctx, kafka, topic, config.SchemaContext)
+	if err != nil {
+		return "", err
+	}
+	return inContext(settings, field.Subject(topic)), nil
+}
+
+// TopicDeclaration returns the schema that a topic's settings declare. It is zero if the topic does not exist or the
+// caller may not read its settings.
+func TopicDeclaration(ctx context.Context, kafka kmsg.Requestor, topic string) (Declaration, error) {
+	settings, err := topicSettings(ctx, kafka, topic, config.SchemaContext, config.TableSubject, config.TableMessage)
+	if settings[config.TableSubject] == "" {
+		return Declaration{}, err
+	}
+	return Declaration{inContext(settings, settings[config.TableSubject]), settings[config.TableMessage]}, nil
+}
+
+func inContext(settings map[string]string, subject string) string {
+	named := config.ParseSchemaContext(settings[config.SchemaContext])
+	return catalog.Qualify(cmp.Or(named, catalog.DefaultContext), subject)
+}
+
+func topicSettings(ctx context.Context, kafka kmsg.Requestor, topic string,
+	names ...string) (map[string]string, error) {
 	req := kmsg.NewPtrDescribeConfigsRequest()
 	req.Resources = []kmsg.DescribeConfigsRequestResource{{ResourceType: kmsg.ConfigResourceTypeTopic,
-		ResourceName: topic, ConfigNames: []string{config.SchemaContext}}}
+		ResourceName: topic, ConfigNames: names}}
 	resp, err := req.RequestWith(ctx, kafka)
 	if err != nil {
-		return "", fmt.Errorf("reading the settings of topic %s: %w", topic, err)
+		return nil, fmt.Errorf("reading the settings of topic %s: %w", topic, err)
 	}
+
+	settings := map[string]string{}
 	for _, resource := range resp.Resources {
 		for _, c := range resource.Configs {
-			if c.Name == config.SchemaContext && c.Value != nil && config.ParseSchemaContext(*c.Value) != "" {
-				return catalog.Qualify(config.ParseSchemaContext(*c.Value), field.Subject(topic)), nil
+			if c.Value != nil {
+				settings[c.Name] = *c.Value
 			}
 		}
 	}
-	return field.Subject(topic), nil
+	return settings, nil
 }
 
 // WithTopicContexts returns a Resolver for a Decoder that looks ids up in the context that their topic names.

@@ -60,15 +60,21 @@ type Decoded struct {
 	ID   ID
 	Type schema.Type
 	Name string // of the record or message; may be empty
+	// Declared says that the value has no id of its own, and is left to its topic's declared schema.
+	Declared bool
 }
 
 // A Decoder turns keys and values into JSON. It caches what its Resolver returns, so callers with different
-// permissions must not share one. It is safe for concurrent use.
+// permissions must not share one. It is safe for concurrent use, and makes one look-up at a time.
 type Decoder struct {
 	// Parse may be replaced before the first Decode, so that decoders share parsed schemas and the limits of parsing.
 	Parse func(context.Context, schema.Source) (schema.Schema, error)
+	// Declarations may be set before the first Decode, so that it also decodes values without a schema id.
+	Declarations Declarations
 
 	resolver Resolver
+	turn     chan struct{}                       // is full during a look-up, for whose result the other goroutines wait
+	declared *lru.Cache[string, *declaredLookup] // by topic
 	now      func() time.Time
 	schemas  *lru.Cache[cacheKey, parsed]
 	misses   *lru.Cache[cacheKey, miss]
@@ -110,29 +116,40 @@ type missCount struct {
 func NewDecoder(r Resolver) *Decoder {
 	return &Decoder{resolver: r, now: time.Now, schemas: lru.NewCache[cacheKey, parsed](cacheBytes),
 		misses: lru.NewCache[cacheKey, miss](cachedMisses), counts: lru.NewCache[missClass, missCount](cachedMisses),
+		turn: make(chan struct{}, 1), declared: lru.NewCache[string, *declaredLookup](cacheBytes),
 		Parse: func(_ context.Context, s schema.Source) (schema.Schema, error) { return parse(s) }}
 }
 
 // Decode returns a field of r, which needs its Topic and Headers, as JSON. The error is ErrNotFramed for null and
-// for data without a schema id. Any other names the schema, and the result then has the ID. See also IsPlain.
+// for data without a schema id or a declared schema. Any other names the schema, and the result then has the ID, or is
+// Declared. See also IsPlain.
 func (d *Decoder) Decode(ctx context.Context, r *kgo.Record, field Field) (Decoded, error) {
 	frame, format, s, err := d.SchemaOf(ctx, r, field)
-	out := Decoded{ID: frame.ID, Type: format}
-	if err != nil {
-		return out, err
+	if err == nil {
+		return parsed{s, format}.decode(&frame)
 	}
-	payload, message, err := frame.Payload(format, nil)
+	if d.mayBeDeclared(r, field, err) {
+		if out, failure := d.decodeDeclared(ctx, r); failure == nil || errors.Is(err, ErrNotFramed) {
+			return out, failure
+		}
+	}
+	return Decoded{ID: frame.ID}, err
+}
+
+func (s parsed) decode(frame *Frame) (Decoded, error) {
+	out := Decoded{ID: frame.ID, Type: s.format}
+	payload, message, err := frame.Payload(s.format, nil)
 	if err == nil {
 		out.JSON, err = s.Decode(payload, message)
 	}
 	if err != nil {
 		return out, fmt.Errorf("does not fit schema %s: %w", frame.ID, err)
 	}
-	out.Name = s.Name(resolveMessage(s, payload, message))
+	out.Name = s.Name(resolveMessage(s.Schema, payload, message))
 	return out, nil
 }
 
-// SchemaOf returns the frame of a field of r, and the schema by which Decode reads it. The errors are Decode's.
+// SchemaOf returns the frame of a field of r, and the schema that its id names. The errors are Decode's.
 func (d *Decoder) SchemaOf(ctx context.Context, r *kgo.Record, field Field) (Frame, schema.Type, schema.Schema, error) {
 	var frame Frame
 	if !frame.Parse(*field.Of(r), lastHeader(r, field.Header())) {
@@ -163,6 +180,12 @@ func (d *Decoder) schema(ctx context.Context, key cacheKey) (parsed, error) {
 	if s, ok := d.schemas.Get(key); ok {
 		return s, nil
 	}
+	d.turn <- struct{}{}
+	defer func() { <-d.turn }()
+	if s, ok := d.schemas.Get(key); ok {
+		return s, nil
+	}
+
 	now := d.now()
 	if m, ok := d.misses.Get(key); ok && now.Before(m.until) {
 		return parsed{}, m.err

@@ -88,8 +88,8 @@ type Converter struct {
 	awaitedKeys bool                       // AwaitImport was called for a key
 
 	schemas        map[serde.ID]*registered
-	embedded       map[string]*decoder // by Connect's schema
-	declared       []declaration       // newest first; nil: not looked up
+	embedded       map[string]*decoder   // by Connect's schema
+	declared       *serde.DeclaredSchema // nil: not looked up
 	unwrapper      jsonrow.Unwrapper
 	cachedBytes    int64
 	text, inferred *decoder

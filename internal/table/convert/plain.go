@@ -8,7 +8,6 @@ import (
 
 	"github.com/google/uuid"
 
-	"varve/internal/config"
 	"varve/internal/registry/catalog"
 	"varve/internal/registry/schema"
 	"varve/internal/registry/serde"
@@ -93,40 +92,25 @@ func (c *Converter) embeddedDecoder(ctx context.Context, text []byte) (*decoder,
 	return d, nil
 }
 
-// maxDeclared is how many versions of a declared Avro schema are tried.
-const maxDeclared = 32
-
-// A declaration is a version of the topic's declared schema.
-type declaration struct {
-	parsed schema.Schema
-	header []byte // with which a record would name it
-}
-
 // byDeclaration returns the zero value if the topic declares no schema.
 func (c *Converter) byDeclaration(ctx context.Context, data []byte) (v value, err error) {
 	if c.declared == nil {
 		c.declared, err = c.lookUpDeclared(ctx)
 	}
-	if len(c.declared) == 0 {
+	if err != nil || c.declared.IsEmpty() {
 		return v, err
 	}
-	i := 0
-	if len(c.declared) > 1 {
-		i = max(0, slices.IndexFunc(c.declared,
-			func(d declaration) bool { return d.parsed.Validate(data, nil) == nil }))
-	}
-	var frame serde.Frame
-	frame.Parse(data, c.declared[i].header)
+	frame := c.declared.Frame(data)
 	return c.framed(ctx, &frame)
 }
 
-// lookUpDeclared returns the newest version. Avro can only be read by its writer's, so the earlier ones follow.
-func (c *Converter) lookUpDeclared(ctx context.Context) ([]declaration, error) {
+func (c *Converter) lookUpDeclared(ctx context.Context) (*serde.DeclaredSchema, error) {
 	if err := c.cfg.Registry.CatchUp(ctx); err != nil {
 		return nil, fmt.Errorf("reading the schema registry: %w", err)
 	}
-	state, found := c.cfg.Registry.State(), []declaration{}
+	state := c.cfg.Registry.State()
 	subject := catalog.Qualify(catalog.ContextOf(c.subject()), cmp.Or(c.cfg.Subject, c.subject()))
+	found := &serde.DeclaredSchema{Declaration: serde.Declaration{Subject: subject, Message: c.cfg.Message}}
 	for _, v := range slices.Backward(state.Versions(state.ResolveAlias(subject), catalog.Filter{})) {
 		s := state.Schema(state.Entry(v).Key())
 		if s == nil || c.cfg.Subject == "" && s.Type != schema.JSON {
@@ -136,22 +120,17 @@ func (c *Converter) lookUpDeclared(ctx context.Context) ([]declaration, error) {
 		if err != nil {
 			return nil, fmt.Errorf("parsing the declared schema %d: %w", s.ID, err)
 		}
-		var message []int
-		if p, ok := parsed.(interface{ MessageIndex(string) ([]int, bool) }); ok && c.cfg.Message != "" {
-			if message, ok = p.MessageIndex(c.cfg.Message); !ok {
-				return nil, fmt.Errorf("subject %s has no message %q: correct %s", subject, c.cfg.Message,
-					config.TableMessage)
-			}
-		}
 		guid, _ := uuid.Parse(s.GUID) // an invalid one is unknown
-		found = append(found, declaration{parsed,
-			serde.AppendFrame(nil, serde.ID{GUID: guid, IsGUID: true}, s.Type, message)})
-		if s.Type != schema.Avro || len(found) == maxDeclared {
+		needsEarlier, err := found.Add(serde.ID{GUID: guid, IsGUID: true}, s.Type, parsed)
+		if err != nil {
+			return nil, err
+		}
+		if !needsEarlier {
 			break
 		}
 	}
-	if len(found) == 0 && c.cfg.Subject != "" {
-		return nil, fmt.Errorf("subject %s has no schema: register one, or correct %s", subject, config.TableSubject)
+	if found.IsEmpty() && c.cfg.Subject != "" {
+		return nil, found.ErrNoSchema()
 	}
 	return found, nil
 }
