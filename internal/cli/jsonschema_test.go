@@ -37,6 +37,7 @@ import (
 	registrycmd "varve/internal/cli/registry"
 	securitycmd "varve/internal/cli/security"
 	"varve/internal/cli/topic"
+	"varve/internal/cli/topic/recordjson"
 	"varve/internal/cli/version"
 	"varve/internal/client/kafkaops"
 	"varve/internal/client/kafkaops/redrive"
@@ -98,7 +99,7 @@ var printedBy = map[string]any{
 	"tier verify":           verify.Summary{},
 	"topic add-partitions":  []connect.Outcome{},
 	"topic alter-config":    []connect.Outcome{},
-	"topic consume":         topic.ShownRecord{},
+	"topic consume":         recordjson.Shown{},
 	"topic create":          []connect.Outcome{},
 	"topic delete":          []connect.Outcome{},
 	"topic deleted":         []admin.ShownRestorable{},
@@ -106,7 +107,7 @@ var printedBy = map[string]any{
 	"topic erase":           topic.ShownReceipt{},
 	"topic fork":            []newtopic.Range{},
 	"topic list":            []topic.ListedTopic{},
-	"topic produce":         topic.ShownRecord{},
+	"topic produce":         recordjson.Shown{},
 	"topic restore":         []newtopic.Range{},
 	"topic trim-prefix":     []topic.Trimmed{},
 	"version":               version.ShownBuild{},

@@ -107,7 +107,8 @@ func FuzzCheck(f *testing.F) {
 		return `{"a":1,"b":` + strings.Repeat("[", depth-1) + strings.Repeat("]", depth-1) + "}"
 	}
 	for _, value := range []string{`{"a":1,"a":2}`, `{"a":2,"\u0061":1}`, `{"a":1,"b":}`, `{"a":1}x`, `{"a":1}{}`,
-		`{"a":1,}`, "{\"a\":1,\"b\":\"\xff\"}", "\ufeff{\"a\":1}", "", " ", "1", `"a"`, nested(10_000), nested(10_001)} {
+		`{"a":1,}`, "{\"a\":1,\"b\":\"\xff\"}", "\ufeff{\"a\":1}", "", " ", "1", `"a"`,
+		nested(10_000), nested(10_001)} {
 		f.Add("a = 1", value)
 	}
 	f.Add(`items[1].cents >= 125 and name = "Ann \"A\" Lee" and city != Bern`, order)

@@ -106,16 +106,20 @@ func ToJSON(value any, indent string) ([]byte, error) {
 		return nil, err
 	}
 
-	// The encoder has escaped the controls below the space. The line feeds that are left are layout.
-	safe := make([]byte, 0, text.Len())
-	for _, char := range strings.TrimSuffix(text.String(), "\n") {
+	return AppendSafeJSON(make([]byte, 0, text.Len()), bytes.TrimSuffix(text.Bytes(), []byte("\n"))), nil
+}
+
+// AppendSafeJSON appends valid JSON, with escapes for what must not reach a terminal.
+func AppendSafeJSON(safe, text []byte) []byte {
+	// JSON has escaped the controls below the space. The line feeds that are left are layout.
+	for _, char := range string(text) {
 		if char > '~' && textfmt.NeedsEscape(char) {
 			safe = fmt.Appendf(safe, `\u%04x`, char)
 		} else {
 			safe = utf8.AppendRune(safe, char)
 		}
 	}
-	return safe, nil
+	return safe
 }
 
 // ToYAML returns a value as YAML, with the same fields as its JSON in the same order.

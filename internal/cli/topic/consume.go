@@ -159,10 +159,8 @@ func (c *ConsumeOptions) check(cmd *cobra.Command) error {
 	if c.Printed, err = NewRecordPrinter(cmd.OutOrStdout(), c.format); err != nil {
 		return fmt.Errorf("--format: %w", err)
 	}
-	c.Printed.metaOnly = c.metaOnly
-	if c.pretty {
-		c.Printed.indent = "  "
-	}
+	c.Printed.json.MetaOnly = c.metaOnly
+	c.Printed.json.Pretty = c.pretty
 	if output.IsTerminal(cmd.ErrOrStderr()) {
 		c.Waits = cmd.ErrOrStderr()
 

@@ -2,12 +2,10 @@ package topic
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"slices"
-	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -15,16 +13,13 @@ import (
 	"varve/internal/base/textfmt"
 	"varve/internal/cli/connect"
 	"varve/internal/cli/output"
-	"varve/internal/registry/client"
-	"varve/internal/registry/schema"
+	"varve/internal/cli/topic/lazyregistry"
+	"varve/internal/cli/topic/recordjson"
+	"varve/internal/config"
 	"varve/internal/registry/serde"
 )
 
-const (
-	useRegistryFlag = "use-schema-registry"
-	// lookupTimeout is well below the time for which a share group locks a record.
-	lookupTimeout = 10 * time.Second
-)
+const useRegistryFlag = "use-schema-registry"
 
 // decodeOptions say which keys and values are decoded.
 type decodeOptions struct {
@@ -49,54 +44,117 @@ func (o *decodeOptions) check() error {
 
 func (o *decodeOptions) isOff() bool { return len(o.fields) == 1 && o.fields[0] == "none" }
 
-// A decodedField is zero if the field has no known schema.
-type decodedField struct {
-	json    json.RawMessage
-	schema  *serde.SchemaInfo
-	failure string
-}
-
-// A decodedRecord is a record with what decoding adds to it.
-type decodedRecord struct {
-	*kgo.Record
-	key, value decodedField
-}
-
-// A recordDecoder decodes and filters the records of one command.
+// A recordDecoder decodes and filters the records of one command. Only examine is safe for concurrent use.
 type recordDecoder struct {
 	*ConsumeOptions
-	registry *lazyRegistry
+	registry *lazyregistry.Registry
 	decoder  *serde.Decoder
 	noted    map[serde.Field]bool
+
+	unreadable      int    // how many values --where could not read
+	firstUnreadable string // where the first of them is
 }
 
 func newRecordDecoder(c *ConsumeOptions, kafka *kgo.Client) *recordDecoder {
-	registry := &lazyRegistry{flags: &c.Flags, kafka: kafka}
-	return &recordDecoder{c, registry, serde.NewDecoder(registry), map[serde.Field]bool{}}
+	registry := lazyregistry.New(&c.Flags, kafka)
+	decoder := serde.NewDecoder(registry)
+	decoder.Declarations = registry
+	return &recordDecoder{ConsumeOptions: c, registry: registry, decoder: decoder, noted: map[serde.Field]bool{}}
+}
+
+// A verdict is what becomes of a record. It has no effect before it is reported.
+type verdict struct {
+	record     recordjson.Record // as it is printed
+	wanted     bool              // by --key and --where
+	unreadable bool              // by --where
+	err        error             // ends the command
+
+	keyNote, valueNote error // why the field is not decoded, if a person should know
+}
+
+// isSilent reports whether the record is left out, and there is nothing to say about it.
+func (v *verdict) isSilent() bool {
+	return !v.wanted && !v.unreadable && v.err == nil && v.keyNote == nil && v.valueNote == nil
 }
 
 // prepare returns r as it is printed, or false if --key or --where leaves it out.
-func (d *recordDecoder) prepare(ctx context.Context, r *kgo.Record) (out decodedRecord, wanted bool, err error) {
-	out.Record = r
+func (d *recordDecoder) prepare(ctx context.Context, r *kgo.Record) (out recordjson.Record, wanted bool, err error) {
+	v := d.examine(ctx, r)
+	d.report(&v)
+	return v.record, v.wanted, v.err
+}
+
+// examine may replace the key and value of r.
+func (d *recordDecoder) examine(ctx context.Context, r *kgo.Record) (v verdict) {
+	v.record.Record = r
+	key, value := &v.record.DecodedKey, &v.record.DecodedValue
 	if d.key != nil || d.shows(serde.Key) {
-		out.key, err = d.decode(ctx, r, serde.Key, d.key != nil && d.key.isJSON())
-		if err != nil || d.key != nil && !d.hasWantedKey(ctx, r, out.key.json) {
-			return out, false, err
+		*key, v.keyNote, v.err = d.decode(ctx, r, serde.Key, d.key != nil && d.key.isJSON())
+		if v.err != nil || d.key != nil && !d.hasWantedKey(ctx, r, key.JSON) {
+			return v
 		}
 	}
 	if d.where != nil || d.shows(serde.Value) {
-		out.value, err = d.decode(ctx, r, serde.Value, d.where != nil)
-		value := out.value.json
-		if value == nil {
-			value = r.Value
-		}
-		if err != nil || !d.where.Match(value) {
-			return out, false, err
+		*value, v.valueNote, v.err = d.decode(ctx, r, serde.Value, d.where != nil)
+		if v.err != nil {
+			return v
 		}
 	}
-	d.place(&out, serde.Key, &out.key)
-	d.place(&out, serde.Value, &out.value)
-	return out, true, nil
+
+	text := value.JSON
+	if text == nil {
+		text = r.Value
+	}
+	v.wanted, v.unreadable = d.where.Check(text)
+	if v.wanted {
+		d.place(r, serde.Key, key)
+		d.place(r, serde.Value, value)
+	}
+	return v
+}
+
+// report prints the notes of a verdict, and counts it. It is called in the order of the records.
+func (d *recordDecoder) report(v *verdict) {
+	r := v.record.Record
+	d.note(r, serde.Key, v.keyNote)
+	d.note(r, serde.Value, v.valueNote)
+	if !v.unreadable {
+		return
+	}
+	if d.unreadable == 0 {
+		d.firstUnreadable = position(r)
+	}
+	d.unreadable++
+}
+
+// note tells why a field is not decoded, only for the first key and the first value.
+func (d *recordDecoder) note(r *kgo.Record, field serde.Field, cause error) {
+	if cause != nil && !d.noted[field] && d.decoding.notes != nil {
+		d.noted[field] = true
+		fmt.Fprintln(d.decoding.notes, "note:", textfmt.Printable(notDecoded(r, field, cause).Error()))
+	}
+}
+
+// warnOfUnreadable says how many records --where may have missed.
+func (d *recordDecoder) warnOfUnreadable() {
+	if d.decoding.notes == nil {
+		return
+	}
+	fmt.Fprintf(d.decoding.notes, "warning: --where left out %s that could not be read as JSON, the first at %s",
+		textfmt.Count(d.unreadable, "value"), d.firstUnreadable)
+	if !d.noted[serde.Value] && !d.decoding.isOff() { // otherwise the cause is known
+		fmt.Fprintf(d.decoding.notes, ". Avro and Protobuf without a schema id need the topic setting %s, and the "+
+			"permission to read it", config.TableSubject)
+	}
+	fmt.Fprintln(d.decoding.notes)
+}
+
+func position(r *kgo.Record) string {
+	return fmt.Sprintf("offset %d of %s-%d", r.Offset, r.Topic, r.Partition)
+}
+
+func notDecoded(r *kgo.Record, field serde.Field, cause error) error {
+	return fmt.Errorf("the %s at %s is not decoded: %w", field, position(r), cause)
 }
 
 // replaces reports whether JSON is printed in place of the field's bytes. Unless asked, that is so only where no
@@ -115,91 +173,44 @@ func (d *recordDecoder) shows(field serde.Field) bool {
 	return field == serde.Key || !d.metaOnly
 }
 
-func (d *recordDecoder) place(r *decodedRecord, field serde.Field, decoded *decodedField) {
+func (d *recordDecoder) place(r *kgo.Record, field serde.Field, decoded *recordjson.Field) {
 	switch {
 	case !d.shows(field):
-		*decoded = decodedField{}
-	case decoded.json != nil && d.replaces(field):
-		field.Replace(r.Record, decoded.json) // in place: a copy would have no delivery count
-		decoded.json = nil
+		*decoded = recordjson.Field{}
+	case decoded.JSON != nil && d.replaces(field):
+		field.Replace(r, decoded.JSON) // in place: a copy would have no delivery count
+		decoded.JSON = nil
 	}
 }
 
-// decode fails if the registry cannot be asked and the output depends on it, as when the field is filtered.
+// decode fails if the registry cannot be asked for an id and the output depends on it, as when the field is filtered.
+// Of other failures it returns a note, if they are worth one.
 func (d *recordDecoder) decode(ctx context.Context, r *kgo.Record, field serde.Field,
-	filtered bool) (decodedField, error) {
+	filtered bool) (out recordjson.Field, note, err error) {
 	if d.decoding.isOff() {
-		return decodedField{}, nil
+		return out, nil, nil
 	}
-	got, err := d.decoder.Decode(ctx, r, field)
-	if err == nil {
-		return decodedField{json: got.JSON, schema: got.Schema()}, nil
+	got, cause := d.decoder.Decode(ctx, r, field)
+	if cause == nil {
+		return recordjson.Field{JSON: got.JSON, Schema: got.Schema()}, nil, nil
 	}
-	if errors.Is(err, serde.ErrNotFramed) {
-		return decodedField{}, nil
+	if errors.Is(cause, serde.ErrNotFramed) {
+		return out, nil, nil
+	}
+	if got.Declared {
+		return recordjson.Field{Failure: cause.Error()}, cause, nil
 	}
 
 	asked := slices.Contains(d.decoding.fields, string(field))
-	mayBeBinary := serde.IsPlain(err) || errors.Is(err, connect.ErrNoRegistry)
-	explain := func() error {
-		return fmt.Errorf("the %s at offset %d of %s-%d is not decoded: %w", field, r.Offset, r.Topic, r.Partition, err)
+	mayBeBinary := serde.IsPlain(cause) || errors.Is(cause, connect.ErrNoRegistry)
+	if lazyregistry.IsUnanswered(cause) && (asked || filtered && !mayBeBinary) {
+		return out, nil, notDecoded(r, field, cause)
 	}
-	if _, failed := errors.AsType[registryError](err); failed && (asked || filtered && !mayBeBinary) {
-		return decodedField{}, explain()
+	if asked || filtered || !mayBeBinary || d.Printed.terminal {
+		note = cause
 	}
-	if !d.noted[field] && d.decoding.notes != nil && (asked || filtered || !mayBeBinary || d.Printed.terminal) {
-		d.noted[field] = true
-		fmt.Fprintln(d.decoding.notes, "note:", textfmt.Printable(explain().Error()))
+	if asked || !mayBeBinary {
+		out.Failure = cause.Error()
 	}
-	if mayBeBinary && !asked {
-		return decodedField{}, nil
-	}
-	return decodedField{failure: err.Error()}, nil
-}
-
-// A registryError says that the registry gave no answer about a schema.
-type registryError struct{ error }
-
-// Unwrap returns the cause.
-func (e registryError) Unwrap() error { return e.error }
-
-// A lazyRegistry is a serde.Resolver that connects at the first record with a schema id.
-type lazyRegistry struct {
-	flags  *connect.Flags
-	kafka  *kgo.Client
-	client *client.Client
-}
-
-// SchemaByID implements serde.Resolver.
-func (l *lazyRegistry) SchemaByID(ctx context.Context, id int32, subject string) (schema.Source, error) {
-	return l.ask(ctx, func(ctx context.Context) (schema.Source, error) {
-		return serde.WithTopicContexts(l.client, l.kafka).SchemaByID(ctx, id, subject)
-	})
-}
-
-// SchemaByGUID implements serde.Resolver.
-func (l *lazyRegistry) SchemaByGUID(ctx context.Context, guid string) (schema.Source, error) {
-	return l.ask(ctx, func(ctx context.Context) (schema.Source, error) { return l.client.SchemaByGUID(ctx, guid) })
-}
-
-func (l *lazyRegistry) ask(ctx context.Context,
-	request func(context.Context) (schema.Source, error)) (source schema.Source, err error) {
-	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
-	defer cancel()
-	if l.client == nil {
-		l.client, err = l.flags.Registry(ctx, l.kafka)
-	}
-	if err == nil {
-		source, err = request(ctx)
-	}
-	if err != nil && !errors.Is(err, serde.ErrNotFound) {
-		err = registryError{err}
-	}
-	return source, err
-}
-
-func (l *lazyRegistry) close() {
-	if l.client != nil {
-		l.client.Close()
-	}
+	return out, note, nil
 }

@@ -55,7 +55,7 @@ func (c *ConsumeOptions) runLast(ctx context.Context, topic string) error {
 	}
 	defer client.Close()
 	decoder := newRecordDecoder(c, client)
-	defer decoder.registry.close()
+	defer decoder.registry.Close()
 
 	matches := func(r *kgo.Record) (bool, error) {
 		_, wanted, err := decoder.prepare(ctx, new(*r)) // it may replace the fields

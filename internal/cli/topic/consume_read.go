@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"varve/internal/base/parallel"
 	"varve/internal/cli/output"
 	"varve/internal/client/kafkaops"
 )
@@ -83,7 +84,8 @@ func (r *Consumer) isDone() bool {
 // or a number of records was asked for.
 func (r *Consumer) Run(ctx context.Context) error {
 	r.decoder = newRecordDecoder(r.ConsumeOptions, r.Client)
-	defer r.decoder.registry.close()
+	defer r.decoder.registry.Close()
+	defer r.warnOfUnreadable()
 	for !r.isDone() {
 		if ctx.Err() != nil {
 			if r.Num > 0 || r.Wanted.To.Anchor != kafkaops.Nowhere {
@@ -109,11 +111,9 @@ func (r *Consumer) Run(ctx context.Context) error {
 				return errors.New(kafkaops.Reason(e.Err))
 			}
 		}
-		for records := fetched.RecordIter(); !records.Done() && !r.isDone(); {
-			if err := r.printInRange(ctx, records.Next()); err != nil {
-				_ = r.Printed.flush() // err is what went wrong first
-				return err
-			}
+		if err := r.printAll(ctx, fetched.Records()); err != nil {
+			_ = r.Printed.flush() // err is what went wrong first
+			return err
 		}
 		if err := r.Printed.flush(); err != nil {
 			return err
@@ -172,23 +172,82 @@ func isTransient(err error) bool {
 	return code.Retriable || slices.Contains(rejoins, code)
 }
 
+// A rendered is a verdict with the text to print.
+type rendered struct {
+	verdict
+	text []byte // of recordPrinter.render
+}
+
+// printAll decodes, filters and renders the records of a poll on all cores, and prints them in order.
+func (r *Consumer) printAll(ctx context.Context, records []*kgo.Record) error {
+	ranges := map[kafkaops.PartitionName]kafkaops.PartitionRange{} // a copy, because printing changes r.parts
+	for name, p := range r.parts {
+		ranges[name] = *p
+	}
+	isRanged, times := r.parts != nil, r.Wanted.Times()
+
+	render := func(ctx context.Context, record *kgo.Record) (*rendered, int) {
+		if isRanged {
+			p, isRead := ranges[partitionOf(record)]
+			if !isRead || isOutside(record, &p) {
+				return nil, 0
+			}
+		}
+		if r.group == "" && !times.Contains(record.Timestamp) {
+			return nil, 0
+		}
+		return r.render(ctx, record)
+	}
+	size := func(record *kgo.Record) int { return len(record.Key) + len(record.Value) }
+	for record, result := range parallel.Map(ctx, records, size, render) {
+		if err := r.printInRange(record, result); err != nil || r.isDone() {
+			return err
+		}
+	}
+	return nil
+}
+
+// render is a parallel.Work. It returns nil for a record that is left out silently.
+func (r *Consumer) render(ctx context.Context, record *kgo.Record) (result *rendered, heldBytes int) {
+	v := r.decoder.examine(ctx, record)
+	if v.isSilent() {
+		return nil, 0
+	}
+	result = &rendered{verdict: v}
+	if v.wanted {
+		result.text, result.err = r.Printed.render(v.record)
+	}
+	decodedBytes := len(v.record.DecodedKey.JSON) + len(v.record.DecodedValue.JSON)
+	return result, len(result.text) + decodedBytes + len(record.Key) + len(record.Value)
+}
+
+func partitionOf(record *kgo.Record) kafkaops.PartitionName {
+	return kafkaops.PartitionName{Topic: record.Topic, Partition: record.Partition}
+}
+
+func isOutside(record *kgo.Record, p *kafkaops.PartitionRange) bool {
+	return record.Offset < p.From || p.To != kafkaops.Endless && record.Offset >= p.To
+}
+
 // printInRange prints a record if it is in the range of its partition, and finishes the range at
 // its end. A group has no ranges: it prints every record.
-func (r *Consumer) printInRange(ctx context.Context, record *kgo.Record) error {
-	name := kafkaops.PartitionName{Topic: record.Topic, Partition: record.Partition}
+func (r *Consumer) printInRange(record *kgo.Record, result *rendered) error {
+	name := partitionOf(record)
 	p := r.parts[name]
-	isOutside := p != nil && (record.Offset < p.From || p.To != kafkaops.Endless && record.Offset >= p.To)
 
 	// Outside a group, a partition without a part is finished. A record behind the range finishes
 	// it, too: the last offsets of a range may have no record.
-	if r.parts != nil && p == nil || isOutside {
-		if isOutside && record.Offset >= p.From {
+	if r.parts != nil && p == nil {
+		return nil
+	}
+	if p != nil && isOutside(record, p) {
+		if record.Offset >= p.From {
 			r.finish(name)
 		}
 		return nil
 	}
 
-	if err := r.printIfWanted(ctx, record); err != nil {
+	if err := r.printIfWanted(record, result); err != nil {
 		return err
 	}
 	if p == nil {
@@ -203,19 +262,26 @@ func (r *Consumer) printInRange(ctx context.Context, record *kgo.Record) error {
 }
 
 // printIfWanted prints and counts a record, unless its time, --key or --where leaves it out.
-func (r *Consumer) printIfWanted(ctx context.Context, record *kgo.Record) error {
-	if r.dropsByTime(record) {
+func (r *Consumer) printIfWanted(record *kgo.Record, result *rendered) error {
+	if r.dropsByTime(record) || result == nil {
 		return nil
 	}
-	decoded, wanted, err := r.decoder.prepare(ctx, record)
-	if !wanted {
-		return err
+	r.decoder.report(&result.verdict)
+	if !result.wanted || result.err != nil {
+		return result.err
 	}
 	r.clearProgress()
 	if r.Num > 0 {
 		r.left--
 	}
-	return r.Printed.print(decoded)
+	return r.Printed.write(record, result.text)
+}
+
+func (r *Consumer) warnOfUnreadable() {
+	if r.decoder.unreadable > 0 {
+		r.progress.Clear()
+		r.decoder.warnOfUnreadable()
+	}
 }
 
 // finish notes that a range is read to its end.

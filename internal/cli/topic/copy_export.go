@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"varve/internal/base/textinput"
+	"varve/internal/cli/topic/recordjson"
 	"varve/internal/client/kafkaops/topiccopy"
 )
 
@@ -59,7 +60,7 @@ func export(ctx context.Context, o topiccopy.Options, out io.Writer) ([]topiccop
 	return results, w.out.Flush()
 }
 
-// An exportedRecord is a ShownRecord whose headers may have any name.
+// An exportedRecord is a recordjson.Shown whose headers may have any name.
 type exportedRecord struct {
 	Topic     string           `json:"topic"`
 	Partition int32            `json:"partition"`
@@ -83,12 +84,12 @@ func exportFields(key, value []byte) (f exportedFields) {
 	return f
 }
 
-// textOrBinary is textOrBytes, but control characters make data binary: as JSON text, each would take six bytes.
+// textOrBinary is TextOrBytes, but control characters make data binary: as JSON text, each would take six bytes.
 func textOrBinary(data []byte) (*string, []byte) {
 	if bytes.ContainsFunc(data, func(r rune) bool { return r < ' ' && r != '\t' && r != '\n' && r != '\r' }) {
 		return nil, data
 	}
-	return textOrBytes(data)
+	return recordjson.TextOrBytes(data)
 }
 
 // An exportWriter writes JSON lines.

@@ -14,6 +14,7 @@ import (
 	"varve/internal/base/textinput"
 	"varve/internal/cli/connect"
 	"varve/internal/cli/output"
+	"varve/internal/cli/topic/recordjson"
 )
 
 // produceOptions are the flags and the state of varve topic produce.
@@ -165,7 +166,7 @@ func (p *produceOptions) run(cmd *cobra.Command) error {
 	// Each result is flushed at once: a person who types records waits for it.
 	tell := func(r *kgo.Record) error {
 		progress.Add(1)
-		return errors.Join(printed.print(decodedRecord{Record: r}), printed.flush())
+		return errors.Join(printed.print(recordjson.Record{Record: r}), printed.flush())
 	}
 	w := &recordWriter{produceOptions: p, client: client, topics: topics, headers: headers, tell: tell}
 	return w.writeAll(cmd.Context(), in)

@@ -23,7 +23,7 @@ import (
 // another time for a later one.
 const latestTimestamp = math.MaxInt64 / int64(time.Millisecond)
 
-// An importedRecord has the fields of a ShownRecord, and those of kcat -J. All may be missing.
+// An importedRecord has the fields of recordjson.Shown, and those of kcat -J. All may be missing.
 type importedRecord struct {
 	Topic     string            `json:"topic"`
 	Key       json.RawMessage   `json:"key"`

@@ -2,77 +2,21 @@ package topic
 
 import (
 	"bufio"
+	"bytes"
 	"fmt"
 	"io"
 	"os"
 	"sync"
-	"unicode/utf8"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"varve/internal/base/textfmt"
 	"varve/internal/cli/output"
-	"varve/internal/registry/serde"
+	"varve/internal/cli/topic/recordjson"
 )
 
-// A ShownRecord is a record as JSON and YAML show it.
-type ShownRecord struct {
-	Topic string `json:"topic"`
-	// Key and Value are missing if the record has none. Those that are no text, but bytes, are
-	// shown as base64.
-	Key       *string       `json:"key,omitempty"`
-	KeyBytes  []byte        `json:"key_base64,omitempty"`
-	Value     *string       `json:"value,omitempty"`
-	Bytes     []byte        `json:"value_base64,omitempty"`
-	ValueSize *int          `json:"value_size,omitempty"` // only with --meta-only
-	Headers   []shownHeader `json:"headers,omitempty"`
-	Timestamp int64         `json:"timestamp"` // milliseconds since 1970
-	Partition int32         `json:"partition"`
-	Offset    int64         `json:"offset"`
-	// DeliveryCount is missing outside of share groups.
-	DeliveryCount int32 `json:"delivery_count,omitempty"`
-	serde.JSONFields
-}
-
-type shownHeader struct {
-	Key   string  `json:"key"`
-	Value *string `json:"value,omitempty"`
-	Bytes []byte  `json:"value_base64,omitempty"`
-}
-
-// textOrBytes returns data as text, or as bytes if it is none. Both are nil if there is no data.
-func textOrBytes(data []byte) (*string, []byte) {
-	if data == nil {
-		return nil, nil
-	}
-	if !utf8.Valid(data) {
-		return nil, data
-	}
-	text := string(data)
-	return &text, nil
-}
-
-// showRecord returns what JSON says of a record. With metaOnly, it has the size of the value, and
-// not the value.
-func showRecord(r decodedRecord, metaOnly bool) ShownRecord {
-	s := ShownRecord{Topic: r.Topic, Timestamp: r.Timestamp.UnixMilli(), Partition: r.Partition, Offset: r.Offset}
-	s.DeliveryCount = r.DeliveryCount()
-	s.KeySchema, s.KeyDecoded, s.KeyError = r.key.schema, r.key.json, r.key.failure
-	s.ValueSchema, s.ValueDecoded, s.ValueError = r.value.schema, r.value.json, r.value.failure
-	s.Key, s.KeyBytes = textOrBytes(r.Key)
-	if metaOnly {
-		size := len(r.Value)
-		s.ValueSize = &size
-	} else {
-		s.Value, s.Bytes = textOrBytes(r.Value)
-	}
-	for _, h := range r.Headers {
-		shown := shownHeader{Key: h.Key}
-		shown.Value, shown.Bytes = textOrBytes(h.Value)
-		s.Headers = append(s.Headers, shown)
-	}
-	return s
-}
+// printBuffer is in bytes: as many as a pipe holds.
+const printBuffer = 64 << 10
 
 // The layouts of the formats that are text.
 const (
@@ -84,8 +28,7 @@ const (
 type recordPrinter struct {
 	format   string
 	layout   *kgo.RecordFormatter // nil: JSON or YAML
-	metaOnly bool
-	indent   string // of JSON; empty: a line for each record
+	json     recordjson.Format
 	terminal bool
 
 	mu  sync.Mutex
@@ -94,7 +37,7 @@ type recordPrinter struct {
 
 // NewRecordPrinter returns a printer for json, yaml, text, wide or a layout of franz-go.
 func NewRecordPrinter(out io.Writer, format string) (*recordPrinter, error) {
-	p := &recordPrinter{format: format, out: bufio.NewWriter(out), terminal: output.IsTerminal(out)}
+	p := &recordPrinter{format: format, out: bufio.NewWriterSize(out, printBuffer), terminal: output.IsTerminal(out)}
 	switch format {
 	case output.FormatJSON, output.FormatYAML:
 		return p, nil
@@ -119,14 +62,46 @@ func isRegularFile(out io.Writer) bool {
 }
 
 // print writes a record. It may stay in the printer until flush is called.
-func (p *recordPrinter) print(r decodedRecord) error {
-	text, err := p.text(r)
+func (p *recordPrinter) print(r recordjson.Record) error {
+	text, err := p.render(r)
 	if err != nil {
 		return err
 	}
+	return p.write(r.Record, text)
+}
+
+// renderBuffers let render allocate its result once, in the right size.
+var renderBuffers = sync.Pool{New: func() any { return new([]byte) }}
+
+// render does the part of print that need not be done in order. It returns nil for a layout, which may number its
+// records.
+func (p *recordPrinter) render(r recordjson.Record) (text []byte, err error) {
+	switch {
+	case p.layout != nil:
+		return nil, nil
+	case p.format == output.FormatYAML:
+		text, err = output.ToYAML(p.json.Show(r))
+		return fmt.Appendf(nil, "---\n%s", text), err
+	}
+
+	buffer := renderBuffers.Get().(*[]byte)
+	defer renderBuffers.Put(buffer)
+	text, err = p.json.Append((*buffer)[:0], r)
+	*buffer = append(text, '\n')
+	return bytes.Clone(*buffer), err
+}
+
+// write is the rest of print. text is the result of render.
+func (p *recordPrinter) write(r *kgo.Record, text []byte) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	_, err = p.out.Write(text)
+	if p.layout != nil {
+		text = p.layout.AppendRecord(p.out.AvailableBuffer(), r)
+		if p.terminal {
+			text = []byte(textfmt.PrintableLines(string(text)))
+		}
+	}
+	_, err := p.out.Write(text)
 	return err
 }
 
@@ -135,20 +110,4 @@ func (p *recordPrinter) flush() error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.out.Flush()
-}
-
-func (p *recordPrinter) text(r decodedRecord) ([]byte, error) {
-	switch {
-	case p.layout != nil:
-		text := p.layout.AppendRecord(nil, r.Record)
-		if p.terminal {
-			text = []byte(textfmt.PrintableLines(string(text)))
-		}
-		return text, nil
-	case p.format == output.FormatYAML:
-		text, err := output.ToYAML(showRecord(r, p.metaOnly))
-		return fmt.Appendf(nil, "---\n%s", text), err
-	}
-	text, err := output.ToJSON(showRecord(r, p.metaOnly), p.indent)
-	return append(text, '\n'), err
 }

@@ -96,6 +96,43 @@ func TestProduceAndConsumeBySchema(t *testing.T) {
 	}
 }
 
+func TestConsumeByDeclaredSchema(t *testing.T) {
+	t.Parallel()
+	c := schemaTopics{testcli.StartCommandLine(t, map[string]string{"varve.registry.listen": "127.0.0.1:0"}), t}
+	c.topic(true, "", "create bare -p 1")
+	c.topic(true, `{"value": "\b\u0005"} {"value": "\b\t"} {"key": "deleted"} {"value": "\b"}`, "produce bare -f json")
+	const search = "consume bare -o :end -f text --use-schema-registry --where cents>5"
+	c.topic(true, "", search, "left out 3 values", "the first at offset 0 of bare-0", "varve.table.value.subject")
+
+	c.topic(true, "", "alter-config bare --set varve.table.value.subject=shop --set varve.table.value.message=B")
+	c.topic(true, "", search, "subject shop has no schema", "left out 3 values")
+	c.register("shop", format.Protobuf, `syntax = "proto3"; message A {} message B { int32 cents = 1; }`)
+	c.topic(true, "", search, "{\"cents\":9}\n", "does not fit", "left out 1 value ", "offset 3 of bare-0")
+	c.topic(true, "", "consume bare -n 1 --pretty-print=false", `"value":"\b\u0005"`,
+		`"value_schema":{"id":1,"type":"PROTOBUF","name":"B"},"value_decoded":{"cents":5}`)
+	c.Expect(t, "\b\x05\n", words("topic consume bare -n 1 -f text")...)
+
+	// What lies behind the last printed record is neither noted nor counted.
+	c.Expect(t, "{\"cents\":9}\n", words("topic "+search+" -n 1")...)
+}
+
+// TestConsumeKeepsOrder: a poll has many batches of package parallel.
+func TestConsumeKeepsOrder(t *testing.T) {
+	t.Parallel()
+	c := schemaTopics{testcli.StartCommandLine(t, nil), t}
+	var in, want strings.Builder
+	for n := range 3000 {
+		fmt.Fprintf(&in, `{"n":%d,"odd":%t,"pad":"%200s"}`+"\n", n, n%2 == 1, "")
+		if n%2 == 1 && n >= 100 && n < 2100 {
+			fmt.Fprintf(&want, "%d:%d,", (n-100)/2+1, n)
+		}
+	}
+	c.topic(true, "", "create many -p 1")
+	c.topic(true, in.String(), "produce many")
+	c.Expect(t, want.String(), words("topic consume many --where odd=true -o 100:2100 -f %i:%o,")...)
+	c.Expect(t, want.String(), words("topic consume many --where odd=true -o 100 -n 1000 -f %i:%o,")...)
+}
+
 func TestSchemaHeadersSurviveDeadLetters(t *testing.T) {
 	testenv.CI(t)
 	t.Parallel()
