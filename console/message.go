@@ -53,9 +53,10 @@ type payload struct {
 	Cut  bool  // the page lacks a part
 	data []byte
 
-	Decoded bool        // data is the JSON of what is stored
-	Schema  *schemaLink // nil: none is known
-	Failure string      // why data with a schema id is not decoded
+	Decoded  bool        // data is the JSON of what is stored
+	Declared bool        // by its topic's declared schema
+	Schema   *schemaLink // nil: none is known
+	Failure  string      // why data with a schema is not decoded
 }
 
 func (v *visit) messageOf(r *kgo.Record, m measure) *message {

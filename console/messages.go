@@ -11,6 +11,7 @@ import (
 
 	"varve/console/internal/filter"
 	"varve/console/internal/records"
+	"varve/internal/base/textfmt"
 )
 
 const (
@@ -119,6 +120,9 @@ func (page *messagesPage) read(v *visit, r *records.Reading) {
 	if err := page.Undecoded; err != nil {
 		page.Notes = append(page.Notes, fmt.Sprintf("The filter saw only the bytes of some records: %v.", err))
 	}
+	if page.Unreadable > 0 {
+		page.Notes = append(page.Notes, unreadableNote(page.Unreadable))
+	}
 
 	failed := map[string][]int32{}
 	for _, c := range r.Cursors {
@@ -131,6 +135,11 @@ func (page *messagesPage) read(v *visit, r *records.Reading) {
 		page.Notes = append(page.Notes, fmt.Sprintf("The records of partition %s are missing. %s",
 			list(failed[why]), why))
 	}
+}
+
+// unreadableNote says how many records the comparisons of JSON fields may have missed.
+func unreadableNote(count int64) string {
+	return fmt.Sprintf("The filter left out %s that could not be read as JSON.", textfmt.Count(int(count), "value"))
 }
 
 // positions writes an offset of each cursor, as in 0.120_1.98. It leaves out unknown ones.

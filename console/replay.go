@@ -37,6 +37,7 @@ type replayPage struct {
 	Records, Bytes int64
 	KeepsPartition bool
 	Early          string     // why the count has ended before the range; empty: it has not
+	Unreadable     string     // how many values the filter could not read; empty: none
 	Rest           string     // address of the preview of what was not counted
 	Confirmation   url.Values // nil: there is nothing to confirm
 }
@@ -86,6 +87,9 @@ func (v *visit) previewReplay() error {
 	})
 	if err != nil {
 		return err
+	}
+	if count := s.Stats().Unreadable; count > 0 {
+		page.Unreadable = unreadableNote(count)
 	}
 	if s.HasRest() {
 		page.Early = whyEarly(nil, page.Records == s.Most)

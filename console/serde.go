@@ -1,6 +1,7 @@
 package console
 
 import (
+	"context"
 	"errors"
 	"strconv"
 
@@ -20,7 +21,35 @@ func (v *visit) newDecoder() *serde.Decoder {
 	}
 	d := serde.NewDecoder(serde.WithTopicContexts(v.console.cfg.Registry.Resolver(v.user()), v.client))
 	d.Parse = v.console.cfg.Registry.ParseStored
+	d.Declarations = declarations{v}
 	return d
+}
+
+// declarations finds declared schemas with a person's permissions.
+type declarations struct{ visit *visit }
+
+// Declaration implements serde.Declarations.
+func (d declarations) Declaration(ctx context.Context, topic string) (serde.Declaration, error) {
+	if !d.visit.may(toDescribeConfigs, onTopic(topic)) { // asking would put a denial into the audit log for each page
+		return serde.Declaration{}, nil
+	}
+	return serde.TopicDeclaration(ctx, d.visit.client, topic)
+}
+
+// Versions implements serde.Declarations.
+func (d declarations) Versions(ctx context.Context, subject string) ([]int32, error) {
+	return d.visit.console.cfg.Registry.Versions(ctx, d.visit.user(), subject, catalog.Filter{})
+}
+
+// Version implements serde.Declarations.
+func (d declarations) Version(ctx context.Context, subject string, version int32) (int32, schema.Source, error) {
+	registry, user := d.visit.console.cfg.Registry, d.visit.user()
+	entry, err := registry.Version(ctx, user, subject, version, false)
+	if err != nil {
+		return 0, schema.Source{}, err
+	}
+	source, err := registry.Resolver(user).SchemaByGUID(ctx, entry.GUID)
+	return entry.ID, source, err
 }
 
 // decode returns neither JSON nor an error for data without a schema.
@@ -32,12 +61,16 @@ func (v *visit) decode(r *kgo.Record, field serde.Field) (serde.Decoded, error) 
 	if err == nil {
 		return decoded, nil
 	}
+	decoded.JSON = nil
+	if decoded.Declared {
+		return decoded, err
+	}
+
 	// A small 64-bit integer begins like the id 0, and other binary data like an unknown large id or a guid.
 	isBinary := decoded.ID == serde.ID{} || serde.IsPlain(err) && display.SchemaID(*field.Of(r)) == 0
 	if errors.Is(err, serde.ErrNotFramed) || isBinary && len(serde.SchemaHeaders(r)) == 0 {
 		return serde.Decoded{}, nil
 	}
-	decoded.JSON = nil
 	return decoded, err
 }
 
@@ -51,6 +84,7 @@ func (v *visit) decodedPayload(r *kgo.Record, field serde.Field, limit int, raw 
 	} else if decoded.JSON != nil && !raw {
 		p = payloadOf(decoded.JSON, limit)
 		p.Size, p.Decoded = int64(len(*field.Of(r))), true
+		p.Declared = decoded.Declared
 	}
 	if decoded.Type != "" {
 		p.Schema = &schemaLink{decoded.ID.String(), decoded.Name, decoded.Type,
@@ -123,9 +157,10 @@ func (v *visit) findSchema(name, topic string, field serde.Field) (entry catalog
 	return registry.Version(v.ctx, v.user(), catalog.Qualify(catalog.ContextOf(hint), name), catalog.Latest, false)
 }
 
-// decodeForEditing replaces a field of r by its JSON, and returns how to encode that again.
+// decodeForEditing replaces a field of r by its JSON, and returns how to encode that again. A value of a declared
+// schema keeps its bytes, because encoding would give it a schema id.
 func (v *visit) decodeForEditing(r *kgo.Record, field serde.Field) (e encoding) {
-	if decoded, _ := v.decode(r, field); decoded.JSON != nil { // otherwise the form has the bytes
+	if decoded, _ := v.decode(r, field); decoded.JSON != nil && !decoded.Declared {
 		field.Replace(r, decoded.JSON)
 		if e.Schema = decoded.ID.String(); decoded.Type == schema.Protobuf {
 			e.Message = decoded.Name

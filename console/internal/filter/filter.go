@@ -63,18 +63,31 @@ func (f *Filter) StoredKeys() [][]byte {
 
 // Match reports whether a record without a schema meets all conditions.
 func (f *Filter) Match(r *kgo.Record) bool {
-	return f.MatchDecoded(r, func(serde.Field) []byte { return nil })
+	matches, _ := f.MatchDecoded(r, func(serde.Field) []byte { return nil })
+	return matches
 }
 
 // MatchDecoded is Match, but each condition may also be met by the JSON of the key or value. decode returns that, or
-// nil, and is called only if the stored bytes do not meet a condition.
-func (f *Filter) MatchDecoded(r *kgo.Record, decode func(serde.Field) []byte) bool {
+// nil, and is called only if the stored bytes do not meet a condition. unreadable says that the record has failed the
+// comparisons because its value is not JSON, neither as stored nor as decoded.
+func (f *Filter) MatchDecoded(r *kgo.Record, decode func(serde.Field) []byte) (matches, unreadable bool) {
+	if !f.matchKey(r.Key) && !f.matchDecodedKey(r.Key, decode(serde.Key)) {
+		return false, false
+	}
+	matches, unreadable = f.checkWhere(r.Value)
+	if !matches {
+		if decoded := decode(serde.Value); decoded != nil {
+			matches, unreadable = f.where.Check(decoded)
+		}
+	}
+	if !matches {
+		return false, unreadable
+	}
+
 	inDecoded := func(field serde.Field) bool {
 		return (f.query.In == "" || f.query.In == string(field)) && f.text.in(decode(field))
 	}
-	return (f.matchKey(r.Key) || f.matchDecodedKey(r.Key, decode(serde.Key))) &&
-		(matchWhere(f.where, r.Value) || matchWhere(f.where, decode(serde.Value))) &&
-		(f.matchText(r) || inDecoded(serde.Key) || inDecoded(serde.Value))
+	return f.matchText(r) || inDecoded(serde.Key) || inDecoded(serde.Value), false
 }
 
 // matchDecodedKey takes nil for the JSON of a key without a schema id.
@@ -82,11 +95,11 @@ func (f *Filter) matchDecodedKey(stored, decoded []byte) bool {
 	return decoded != nil && f.matchKey(decoded) || recordkey.Shown(stored, decoded).HasName(f.keyName)
 }
 
-func matchWhere(clause where.Clause, value []byte) bool {
-	if clause != nil && display.SchemaID(value) != 0 {
-		value = value[display.SchemaPrefixLen:]
+func (f *Filter) checkWhere(stored []byte) (matches, unreadable bool) {
+	if f.where != nil && display.SchemaID(stored) != 0 {
+		stored = stored[display.SchemaPrefixLen:]
 	}
-	return clause.Match(value)
+	return f.where.Check(stored)
 }
 
 func (f *Filter) matchKey(key []byte) bool {

@@ -4,7 +4,6 @@ package records
 
 import (
 	"context"
-	"errors"
 	"math"
 	"slices"
 	"sync/atomic"
@@ -58,6 +57,7 @@ type Reading struct {
 	skipper *kafkaops.Skipper // nil: nothing is skipped
 	skipped int64             // offsets
 
+	unreadable     atomic.Int64
 	records, bytes atomic.Int64          // that were looked at
 	undecoded      atomic.Pointer[error] // why the filter has dropped a record that it could not decode
 }
@@ -66,12 +66,14 @@ type Reading struct {
 type Stats struct {
 	Records, Bytes int64 // that were looked at
 	Skipped, Left  int64 // offsets that cannot match, and those for the next pages
+	Unreadable     int64 // records that have failed the filter's comparisons because their value is not JSON
 	Undecoded      error // why the filter has dropped a record that it could not decode
 }
 
 // Stats returns the totals so far.
 func (r *Reading) Stats() Stats {
-	stats := Stats{Records: r.records.Load(), Bytes: r.bytes.Load(), Skipped: r.skipped}
+	stats := Stats{Records: r.records.Load(), Bytes: r.bytes.Load(), Skipped: r.skipped,
+		Unreadable: r.unreadable.Load()}
 	if err := r.undecoded.Load(); err != nil {
 		stats.Undecoded = *err
 	}
@@ -82,35 +84,6 @@ func (r *Reading) Stats() Stats {
 		}
 	}
 	return stats
-}
-
-// Match applies the filter. It fails if the result depends on a schema that the registry cannot supply now.
-func (r *Reading) Match(record *kgo.Record) (bool, error) {
-	if !r.times.Contains(record.Timestamp) {
-		return false, nil
-	}
-	var failure, outage error
-	if r.Filter.MatchDecoded(record, func(field serde.Field) []byte {
-		decoded, err := r.Decode(record, field)
-		if err != nil && !serde.IsPlain(err) {
-			failure = err
-			if decoded.Type == "" && !errors.Is(err, serde.ErrForbidden) {
-				outage = err
-			}
-		}
-		return decoded.JSON
-	}) {
-		return true, nil
-	}
-	if failure != nil {
-		r.undecoded.Store(new(failure))
-	}
-	return false, outage
-}
-
-func (r *Reading) wanted(record *kgo.Record) bool {
-	matches, _ := r.Match(record) // a page reports r.undecoded
-	return matches
 }
 
 // A Cursor is how far a reading has come in one partition.
@@ -179,7 +152,7 @@ func (r *pager[M]) run(ctx context.Context) (found []*M) {
 			cursors = append(cursors, c.Cursor)
 		}
 		r.skip(ctx, cursors...)
-		r.fill(slices.DeleteFunc(empty, func(c *buffer[M]) bool { return !r.hasMore(c.Cursor) }))
+		r.fill(ctx, slices.DeleteFunc(empty, func(c *buffer[M]) bool { return !r.hasMore(c.Cursor) }))
 
 		c := r.nextInOrder()
 		if c == nil {
@@ -209,15 +182,15 @@ func (r *pager[M]) nextInOrder() (best *buffer[M]) {
 }
 
 // fill gives each cursor at least one stop, or an error.
-func (r *pager[M]) fill(cursors []*buffer[M]) {
+func (r *pager[M]) fill(ctx context.Context, cursors []*buffer[M]) {
 	var fetching errgroup.Group
 	fetching.SetLimit(fetchesAtOnce)
 	for _, c := range cursors {
 		fetching.Go(func() error {
 			if r.Backward {
-				c.Err = r.stepBack(c)
+				c.Err = r.stepBack(ctx, c)
 			} else {
-				c.Err = r.stepForward(c)
+				c.Err = r.stepForward(ctx, c)
 			}
 			return nil
 		})
@@ -235,16 +208,16 @@ func (r *pager[M]) fetchBelow(c *buffer[M], offset, end int64) (kafkaops.Fetched
 	return got, err
 }
 
-func (r *pager[M]) stepForward(c *buffer[M]) error {
+func (r *pager[M]) stepForward(ctx context.Context, c *buffer[M]) error {
 	got, err := r.fetchBelow(c, c.At, c.End)
 	if err != nil {
 		return err
 	}
 
 	end := stop[M]{millis: math.MinInt64, next: got.Next}
-	for _, record := range got.Records {
+	for record, v := range r.examineAll(ctx, got.Records) {
 		end.millis = record.Timestamp.UnixMilli()
-		if r.wanted(record) {
+		if v.matches {
 			c.ahead = append(c.ahead, stop[M]{end.millis, record.Offset + 1, r.convert(record)})
 		}
 		if len(c.ahead) == recordsPerPage {
@@ -257,7 +230,7 @@ func (r *pager[M]) stepForward(c *buffer[M]) error {
 
 // stepBack reads a window of offsets below the cursor, because a log can only be read forward. The
 // window grows while it has few bytes: records may be small, or compaction may have left few.
-func (r *pager[M]) stepBack(c *buffer[M]) error {
+func (r *pager[M]) stepBack(ctx context.Context, c *buffer[M]) error {
 	end := stop[M]{millis: math.MaxInt64, next: max(c.Start, c.At-c.window)}
 	var stops []stop[M] // the newest first
 	var bytes int64
@@ -266,7 +239,7 @@ func (r *pager[M]) stepBack(c *buffer[M]) error {
 		// The window has reached records that are much denser than those before.
 		if bytes > kafkaops.MaxDecompressed && c.window > 1 {
 			c.window = max(1, c.window/16)
-			return r.stepBack(c)
+			return r.stepBack(ctx, c)
 		}
 
 		got, err := r.fetchBelow(c, offset, c.At)
@@ -276,7 +249,7 @@ func (r *pager[M]) stepBack(c *buffer[M]) error {
 		if len(got.Records) > 0 {
 			end.millis = min(end.millis, got.Records[0].Timestamp.UnixMilli())
 		}
-		stops = append(r.newestWanted(got.Records), stops...)
+		stops = append(r.newestWanted(ctx, got.Records), stops...)
 		stops = stops[:min(len(stops), recordsPerPage)]
 		bytes += got.Bytes
 		offset = got.Next
@@ -292,12 +265,15 @@ func (r *pager[M]) stepBack(c *buffer[M]) error {
 	return nil
 }
 
-// newestWanted returns stops for up to a page of the wanted records, the newest first.
-func (r *pager[M]) newestWanted(records []*kgo.Record) (stops []stop[M]) {
-	for _, record := range slices.Backward(records) {
-		if len(stops) < recordsPerPage && r.wanted(record) {
-			stops = append(stops, stop[M]{record.Timestamp.UnixMilli(), record.Offset,
-				r.convert(record)})
+// newestWanted returns stops for up to a page of the wanted records, the newest first. It reverses records.
+func (r *pager[M]) newestWanted(ctx context.Context, records []*kgo.Record) (stops []stop[M]) {
+	slices.Reverse(records)
+	for record, v := range r.examineAll(ctx, records) {
+		if v.matches {
+			stops = append(stops, stop[M]{record.Timestamp.UnixMilli(), record.Offset, r.convert(record)})
+		}
+		if len(stops) == recordsPerPage {
+			break
 		}
 	}
 	return stops

@@ -45,14 +45,13 @@ func (r *Reading) Scan(ctx context.Context, limit int64, patience time.Duration,
 				return taken, err
 			}
 
-			for _, record := range got.Records {
-				if record.Offset >= c.End {
-					continue
-				}
+			isBehind := func(record *kgo.Record) bool { return record.Offset >= c.End }
+			for record, v := range r.examineAll(ctx, slices.DeleteFunc(got.Records, isBehind)) {
 				c.At = record.Offset
-				if matches, err := r.Match(record); err != nil {
-					return taken, err
-				} else if !matches {
+				if v.outage != nil {
+					return taken, v.outage
+				}
+				if !v.matches {
 					continue
 				}
 				if taken == limit {

@@ -70,6 +70,19 @@ func TestConsoleSchemas(t *testing.T) {
 			t.Errorf("%s finds %d records", query, n)
 		}
 	}
+	admin.see("topics/orders?where=cents>8", ok, "left out 2 values that could not be read as JSON")
+	admin.see("topics/orders/replay?to=orders&where=cents=0", ok, "left out 2 values", "no records")
+
+	// A declared schema.
+	r.fill("bare", 1, &kgo.Record{Value: []byte{14}}, &kgo.Record{Value: []byte{0xff}}, &kgo.Record{})
+	declare := []kadm.AlterConfig{{Name: "varve.table.value.subject", Value: new("orders-value")}}
+	_, err = r.admin.AlterTopicConfigs(t.Context(), declare, "bare")
+	r.must(err)
+	admin.see("topics/bare?where=cents=7", ok, `{"cents":7}`, "left out 1 value ", "does not fit schema 3")
+	admin.see("topics/bare/export/file", ok, `"value_decoded":{"cents":7}`)
+	if strings.Contains(admin.see("topics/bare/produce?partition=0&offset=0&decode=1", ok), "cents") {
+		t.Error("a copy would get a schema id")
+	}
 
 	// Exports.
 	admin.see("topics/orders/export/file?format=csv", ok, "0x00000000020e")
@@ -116,11 +129,19 @@ func TestConsoleSchemas(t *testing.T) {
 	admin.see("subject?name=orders-key", ok, ">deleted</span>", "Open the topic")
 
 	// Permissions.
-	_, err = r.admin.CreateACLs(t.Context(), kadm.NewACLs().Allow("User:alice").AllowHosts("*").Topics("orders").
-		ResourcePatternType(kadm.ACLPatternLiteral).Operations(kadm.OpRead))
+	_, err = r.admin.CreateACLs(t.Context(), kadm.NewACLs().Allow("User:alice").AllowHosts("*").
+		Topics("orders", "bare").ResourcePatternType(kadm.ACLPatternLiteral).Operations(kadm.OpRead))
 	r.must(err)
 	alice := r.logIn("alice", "127.0.0.1")
 	testwait.Until(t, time.Minute, "alice may read", func() bool { return alice.send(record+"0", nil).Code == ok })
+	alice.see("topics/bare?where=cents=7", ok, "left out 2 values") // she may not read its settings
+	for user, isDecoded := range map[string]bool{"admin": true, "alice": false} {
+		out, err := (&testcli.CommandLine{Addr: r.addr}).Run(t, "", "topic", "consume", "bare", "-n", "1",
+			"--command-config", r.users.File(user, "client.properties"))
+		if err != nil || strings.Contains(out, "value_decoded") != isDecoded || strings.Contains(out, "note:") {
+			t.Errorf("%s consumes: %v\n%s", user, err, out)
+		}
+	}
 	alice.see(secretPage, http.StatusForbidden)
 	alice.see("schema?id=4", http.StatusForbidden)
 	for page, text := range map[string]string{"schemas": "orders-value", "subject?name=orders-value&version=1": "cents",
