@@ -95,6 +95,9 @@ func (m *Manager) SweepOnce(ctx context.Context) error { return m.sweeper.Delete
 // MergeOnce merges what can be merged now, while Run does not.
 func (m *Manager) MergeOnce(ctx context.Context) { _ = m.merger.MergePass(ctx) }
 
+// Deferral returns what decides whether uploads compress.
+func (m *Manager) Deferral() *tier.Deferral { return &m.state.Deferral }
+
 // CompactOnce runs a pass over p if one is due, while Run does not.
 func (m *Manager) CompactOnce(ctx context.Context, p tier.Partition) error {
 	_, err := m.compactor.Compact(ctx, p)

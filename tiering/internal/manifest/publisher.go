@@ -206,7 +206,11 @@ func (p *Publisher) put(ctx context.Context, b *segment.Built) error {
 	if p.storage != nil {
 		storage = p.storage(row.TopicPartition)
 	}
-	body, release := storage.prepare(ctx, b)
+	var policy UploadPolicy
+	if storage.Policy != nil {
+		policy = storage.Policy(b)
+	}
+	body, release := storage.prepare(ctx, b, policy)
 	defer release()
 	log := objstore.PutOptions{Size: row.ObjectBytes(), CRC32C: b.ObjectCRC32C(), Concurrency: b.Concurrency}
 
@@ -215,9 +219,12 @@ func (p *Publisher) put(ctx context.Context, b *segment.Built) error {
 		body = &objstore.ObjectBytes{Ctx: ctx, Bucket: p.bucket, Key: segment.LogKey(b.Original), Size: log.Size}
 	}
 	if body != nil {
+		policy.Sending.Begin(time.Now())
 		if err := storage.putLog(ctx, p.bucket, row, body, log); err != nil {
+			policy.Sending.End(time.Now(), 0)
 			return err
 		}
+		policy.Sending.End(time.Now(), log.Size)
 	}
 	bundle, err := p.putIdx(ctx, b, storage) // only now is it known how the batches are stored
 	if err != nil {

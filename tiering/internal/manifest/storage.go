@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"time"
 
 	"varve/internal/base/memory"
 	"varve/internal/bucket/objstore"
@@ -21,12 +22,21 @@ type Storage struct {
 	Class func(row *metadata.RemoteSegment) string
 	// AwaitsMerge reports whether b keeps the default class, for a merge to read it. It may be nil.
 	AwaitsMerge func(b *segment.Built) bool
+	// Policy returns that of b. It may be nil.
+	Policy func(b *segment.Built) UploadPolicy
 	// Degraded is told why a segment is stored without TaskCompress or TaskClass. Both only save
 	// money, so neither may hold up an upload. It must be set if one of the others is.
 	Degraded func(task string, cause error)
 
 	KeyFilter    bool         // the .idx objects get key filters
 	FilterMemory *memory.Pool // for building them; may be nil
+}
+
+// An UploadPolicy says whether a segment is compressed now, and who learns how fast its upload goes. The zero value
+// compresses, and measures nothing.
+type UploadPolicy struct {
+	DeferCompression     bool
+	Compressing, Sending *Meter
 }
 
 // What a segment may have to do without.
@@ -37,7 +47,8 @@ const (
 
 // prepare decides the form and the class of b, and returns the body of its .log object, which is valid
 // until release. It is nil if b.Log is.
-func (s Storage) prepare(ctx context.Context, b *segment.Built) (body io.ReaderAt, release func()) {
+func (s Storage) prepare(ctx context.Context, b *segment.Built, policy UploadPolicy) (body io.ReaderAt,
+	release func()) {
 	body, release = b.Log, func() {}
 	if body == nil {
 		return nil, release
@@ -45,10 +56,9 @@ func (s Storage) prepare(ctx context.Context, b *segment.Built) (body io.ReaderA
 
 	segment.ClearStorage(&b.Bundle) // of an earlier attempt
 	if s.Scratch != nil {
-		object, err := b.Compress(ctx, s.Scratch)
-		if object != nil {
-			body, release = object, object.Close
-		} else if err != nil && ctx.Err() == nil {
+		var err error
+		body, release, err = s.compress(ctx, b, policy)
+		if err != nil && ctx.Err() == nil {
 			s.Degraded(TaskCompress, err)
 		}
 	}
@@ -56,6 +66,28 @@ func (s Storage) prepare(ctx context.Context, b *segment.Built) (body io.ReaderA
 		b.Segment.StorageClass = s.Class(&b.Segment)
 	}
 	return body, release
+}
+
+// compress is the part of prepare that chooses the form. With an error the body is b.Log.
+func (s Storage) compress(ctx context.Context, b *segment.Built, policy UploadPolicy) (body io.ReaderAt,
+	release func(), err error) {
+	if policy.DeferCompression {
+		object, err := b.DeferCompression(ctx)
+		if err != nil {
+			return b.Log, func() {}, err
+		}
+		if object != nil {
+			return object, func() {}, nil
+		}
+	}
+
+	policy.Compressing.Begin(time.Now())
+	object, err := b.Compress(ctx, s.Scratch)
+	policy.Compressing.End(time.Now(), b.Segment.LogBytes)
+	if object == nil {
+		return b.Log, func() {}, err
+	}
+	return object, object.Close, nil
 }
 
 // putLog stores the .log object of row. If the store refuses or ignores its class, row gets the class

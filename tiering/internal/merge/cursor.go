@@ -19,6 +19,8 @@ type mergeCursor struct {
 	Largest   int64         `json:"largest"`
 	Retention time.Duration `json:"retention"`
 	Blocked   blockedRange  `json:"blocked"`
+	// Compressed is the offset below which no segment waits for its deferred compression, unless it is blocked.
+	Compressed int64 `json:"compressed,omitempty"`
 }
 
 // A blockedRange has the segments that were passed because they are damaged, or shared with a fork. A fork shares a
@@ -42,6 +44,7 @@ func (c *mergeCursor) unblock() {
 	for level := range levels {
 		c.From[level], c.Scanned[level] = min(c.From[level], c.Blocked.From), 0
 	}
+	c.Compressed = min(c.Compressed, c.Blocked.From)
 	c.Blocked = blockedRange{}
 }
 

@@ -23,7 +23,8 @@ type Merger struct {
 	scans  map[metadata.TopicPartition]lastScan
 	ingest ingestMeter
 
-	reindexed map[metadata.TopicPartition]*reindexScan
+	reindexed  map[metadata.TopicPartition]*reindexScan
+	compressed map[metadata.TopicPartition]lastScan
 }
 
 // mergeBurst is how many bytes are read or written at once.
@@ -33,7 +34,7 @@ const mergeBurst = 1 << 20
 func NewMerger(s *tier.State) *Merger {
 	return &Merger{State: s, Limit: rate.NewLimiter(0, mergeBurst), spoilt: map[uuid.UUID]time.Time{},
 		scans:     map[metadata.TopicPartition]lastScan{},
-		reindexed: map[metadata.TopicPartition]*reindexScan{}}
+		reindexed: map[metadata.TopicPartition]*reindexScan{}, compressed: map[metadata.TopicPartition]lastScan{}}
 }
 
 // unfit reports whether a segment is known to be one that must not be merged.
@@ -47,6 +48,7 @@ func (m *Merger) MergePass(ctx context.Context) error {
 	maps.DeleteFunc(m.spoilt, func(_ uuid.UUID, since time.Time) bool { return time.Since(since) > day })
 	maps.DeleteFunc(m.scans, func(tp metadata.TopicPartition, _ lastScan) bool { return !m.Leads(tp) })
 	maps.DeleteFunc(m.reindexed, func(tp metadata.TopicPartition, _ *reindexScan) bool { return !m.Leads(tp) })
+	maps.DeleteFunc(m.compressed, func(tp metadata.TopicPartition, _ lastScan) bool { return !m.Leads(tp) })
 	m.setRate()
 
 	round := m.Merges.Round()
@@ -57,7 +59,10 @@ func (m *Merger) MergePass(ctx context.Context) error {
 		}
 		epoch := p.LeaderEpoch()
 		round.Do(ctx, p.Key(), epoch, func() error {
-			err := m.mergePartition(ctx, p, epoch)
+			err := m.compressDeferred(ctx, p, epoch, &budget)
+			if err == nil {
+				err = m.mergePartition(ctx, p, epoch)
+			}
 			if err == nil {
 				err = m.reindex(ctx, p, epoch, &budget)
 			}
@@ -89,8 +94,7 @@ func (m *Merger) setRate() float64 {
 // allowMerge sets the rate of the next merge, and reports whether there may be one now. A pass over
 // many partitions may last for days, in which all of that changes.
 func (m *Merger) allowMerge(ctx context.Context) bool {
-	return m.setRate() > 0 && !m.LowOnSpace.Load() && !m.LeaderSlots.Saturated() && !m.Config.Refused() &&
-		m.Ownership.Confirm(ctx)
+	return m.setRate() > 0 && !m.LowOnSpace.Load() && !m.Config.Refused() && m.Ownership.Confirm(ctx)
 }
 
 // Merge puts one segment in the place of run, live segments of p without a gap. A part that is
@@ -139,7 +143,7 @@ func (m *Merger) merge(ctx context.Context, p tier.Partition, epoch int32, run [
 		return err
 	}
 
-	m.Metrics.Merged(len(run), *row)
+	m.Metrics.Merged(run, *row)
 	m.Log.Info("merged small segments in the bucket", "topic", p.Topic(), "partition", p.Key().Partition,
 		"first_offset", row.BaseOffset, "end_offset", row.EndOffset, "segments", len(run), "bytes", row.LogBytes,
 		"took", time.Since(started))

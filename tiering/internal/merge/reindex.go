@@ -10,7 +10,7 @@ import (
 	"varve/replica"
 )
 
-// reindexBudget is for how long one pass of merges reindexes.
+// reindexBudget is for how long one pass of merges reindexes, and compresses what uploads have deferred.
 const reindexBudget = 30 * time.Minute
 
 // A reindexScan is how far a partition was reindexed. It is only in memory, because the rows say what is left.

@@ -112,7 +112,7 @@ func (m *Merger) saveCursor(ctx context.Context, tp metadata.TopicPartition, c m
 // rewind moves c back if blocked segments are free, or if the segments end before it.
 func (m *Merger) rewind(ctx context.Context, tp metadata.TopicPartition, c mergeCursor,
 	end int64) (mergeCursor, error) {
-	if c.From[0] > end {
+	if max(c.From[0], c.Compressed) > end {
 		return mergeCursor{}, nil
 	}
 	if c.Blocked.FirstEnd == 0 {
@@ -219,6 +219,15 @@ func (m *Merger) planFit(ctx context.Context, scan mergeScan, rows []metadata.Re
 
 // mayMerge reports whether the merge of run may begin now. Its plan may be hours old.
 func (m *Merger) mayMerge(ctx context.Context, p *replica.Partition, run []metadata.RemoteSegment) (bool, error) {
+	if m.LeaderSlots.Saturated() {
+		return false, nil
+	}
+	return m.mayMergeBesideUploads(ctx, p, run)
+}
+
+// mayMergeBesideUploads is mayMerge for a merge that does not give way to waiting uploads.
+func (m *Merger) mayMergeBesideUploads(ctx context.Context, p *replica.Partition,
+	run []metadata.RemoteSegment) (bool, error) {
 	if ctx.Err() != nil || !p.Leading() || m.Compactions.Running(p.Key()) || !m.allowMerge(ctx) {
 		return false, nil
 	}

@@ -92,10 +92,22 @@ func unpaced(r io.Reader) io.Reader { return r }
 // can have. One batch spans frames, and one frame cannot be compressed.
 func TestCompressedReads(t *testing.T) {
 	t.Parallel()
-	ctx := t.Context()
 	b, log := buildOf(t, prose(100), noise(2<<20), prose(3<<20), prose(5000), prose(2<<20))
+	checkReads(t, b, log, compressed)
+}
+
+func TestDeferredReads(t *testing.T) {
+	t.Parallel()
+	b, log := buildOf(t, prose(100_000), noise(2<<20), prose(3<<20), prose(5000), prose(2<<20))
+	checkReads(t, b, log, deferred)
+}
+
+// checkReads stores b, which has five batches, in a form, and reads it in every way.
+func checkReads(t *testing.T, b *Built, log []byte, form func(*testing.T, *Built) twoObjects) {
+	t.Helper()
+	ctx := t.Context()
 	b.Segment.StorageClass = "STANDARD_IA"
-	bucket := compressed(t, b)
+	bucket := form(t, b)
 
 	for end := int64(1); end <= 5; end++ {
 		want := log[:FindBatch(log, end)]
@@ -142,9 +154,17 @@ func TestCompressedReads(t *testing.T) {
 
 func TestZstdGivesTheSegmentBack(t *testing.T) {
 	t.Parallel()
-	b, log := buildOf(t, prose(5<<20), noise(100))
-	object := compressed(t, b).log
+	for name, form := range compressedForms {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			b, log := buildOf(t, prose(5<<20), noise(100))
+			checkWithZstd(t, form(t, b).log, log)
+		})
+	}
+}
 
+func checkWithZstd(t *testing.T, object, log []byte) {
+	t.Helper()
 	plain, err := zstd.NewReader(bytes.NewReader(object))
 	noError(t, err)
 	defer plain.Close()

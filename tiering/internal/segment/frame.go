@@ -46,11 +46,17 @@ var errFrame = fmt.Errorf("%w: a compressed frame is damaged or cut short", objs
 // encodeFrame returns a header and the frame of content, in the memory of buf.
 func encodeFrame(buf, content []byte) []byte {
 	out := encoder().EncodeAll(content, append(buf[:0], make([]byte, frameHeaderBytes)...))
-	copy(out, frameMagic)
-	binary.BigEndian.PutUint32(out[12:], uint32(len(out)-frameHeaderBytes))
-	binary.BigEndian.PutUint32(out[16:], uint32(len(content)))
-	binary.BigEndian.PutUint32(out[8:], crc32.Checksum(out[12:], objstore.Castagnoli))
+	putFrameHeader(out, nil, len(content))
 	return out
+}
+
+// putFrameHeader fills in the header at the start of out. The frame follows it in out, and goes on in rest.
+func putFrameHeader(out, rest []byte, contentBytes int) {
+	copy(out, frameMagic)
+	binary.BigEndian.PutUint32(out[12:], uint32(len(out)+len(rest)-frameHeaderBytes))
+	binary.BigEndian.PutUint32(out[16:], uint32(contentBytes))
+	crc := crc32.Checksum(out[12:], objstore.Castagnoli)
+	binary.BigEndian.PutUint32(out[8:], crc32.Update(crc, objstore.Castagnoli, rest))
 }
 
 // frameSizes returns the size of the frame that data begins with, header included, and of its content.

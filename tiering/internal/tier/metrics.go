@@ -7,6 +7,7 @@ import (
 
 	"varve/metadata"
 	"varve/tiering/internal/manifest"
+	"varve/tiering/internal/segment"
 )
 
 type metrics struct {
@@ -25,6 +26,8 @@ type metrics struct {
 	Deleted         prometheus.Counter
 	Repaired        prometheus.Counter
 	merges, mergedB prometheus.Counter
+	deferredB       prometheus.Counter
+	caughtUpB       prometheus.Counter
 	Activities      activities
 }
 
@@ -71,13 +74,17 @@ func newMetrics(reg prometheus.Registerer) *metrics {
 		merges: counter("merged_segments_total", "Small segments in the bucket that became part of larger ones."),
 		mergedB: counter("merged_bytes_total",
 			"Bytes of segments and bundles that were written to the bucket again to merge small segments."),
+		deferredB: counter("compression_deferred_bytes_total",
+			"Bytes of segments that were uploaded without compression because uploads were behind."),
+		caughtUpB: counter("compression_caught_up_bytes_total",
+			"Bytes of segments with deferred compression that were written again."),
 	}
 	m.Degraded.WithLabelValues(manifest.TaskCompress)
 	m.Degraded.WithLabelValues(manifest.TaskClass)
 	if reg != nil {
 		reg.MustRegister(m.segments, m.bytes, m.seconds, m.Errors, m.LagBytes, m.LagSegments, m.Failing, m.trims,
 			m.trimmedB, m.Relieved, m.Deleted, m.Repaired, m.merges, m.mergedB, m.Retention, m.Withheld, m.Degraded,
-			m.Shortfall)
+			m.Shortfall, m.deferredB, m.caughtUpB)
 	}
 	return m
 }
@@ -87,11 +94,19 @@ func (m *metrics) Uploaded(s metadata.RemoteSegment, took time.Duration) {
 	m.bytes.Add(float64(s.LogBytes + s.IdxBytes))
 	m.seconds.Observe(took.Seconds())
 	m.Activities.Add(s.TopicPartition, Activity{Copies: 1, CopyBytes: s.LogBytes})
+	if segment.IsDeferred(&s) {
+		m.deferredB.Add(float64(s.LogBytes))
+	}
 }
 
-func (m *metrics) Merged(parts int, s metadata.RemoteSegment) {
-	m.merges.Add(float64(parts))
+func (m *metrics) Merged(parts []metadata.RemoteSegment, s metadata.RemoteSegment) {
+	m.merges.Add(float64(len(parts)))
 	m.mergedB.Add(float64(s.ObjectBytes() + s.IdxBytes))
+	for i := range parts {
+		if segment.IsDeferred(&parts[i]) {
+			m.caughtUpB.Add(float64(parts[i].LogBytes))
+		}
+	}
 }
 
 func (m *metrics) Trimmed(segments int, bytes int64) {

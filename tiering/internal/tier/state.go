@@ -62,6 +62,7 @@ type State struct {
 	LeaderSlots *jobs.Limit // of uploads; no merge begins while one waits
 	LowOnSpace  atomic.Bool // some log directory has too little space, and no local copies left
 	WakeUploads jobs.Signal // starts a pass of uploads before the task interval is over
+	Deferral    Deferral
 
 	Disk           *reserve.Ledger // every job that writes large files reserves their space here
 	UploadRequests requestedEnds
@@ -132,6 +133,7 @@ func NewState(cfg Config) *State {
 	s.Merges = s.NewAttempts(cfg.RetentionInterval)
 	s.Compactions = s.NewAttempts(cfg.TaskInterval)
 	s.degradedLog.Interval = time.Minute
+	s.Deferral.Interval = max(cfg.TaskInterval, time.Second)
 	s.Removed.lag = cfg.StandbyLag
 
 	s.Bucket = bucket.Of(cfg.Bucket).OwnedBy(cfg.Owner, s.Log)

@@ -59,6 +59,9 @@ func sealQuiet(p tier.Partition) error {
 // leads. It stops at the first error, and a later pass tries again under new keys. With
 // remote.log.copy.disable it only finds out what the bucket has, which trimming has to know.
 func (up *Uploader) UploadSealed(ctx context.Context, p tier.Partition) error {
+	up.Deferral.BeginUploads()
+	defer func() { up.Deferral.EndUploads(up.LeaderSlots.Saturated()) }()
+
 	epoch := p.LeaderEpoch()
 	for again := true; again && ctx.Err() == nil && p.Leading() && p.Log().Sealed() > 0; {
 		// A backlog may take hours. Meanwhile settings change, or a restored cluster takes the
@@ -174,6 +177,7 @@ func (up *Uploader) UploadNext(ctx context.Context, p tier.Partition, epoch int3
 			"hint", "uploads go on after them")
 	}
 
+	up.sampleBacklog()
 	err = up.UploadSegment(ctx, p, epoch, RestOf(s, from), rows, copied)
 	if err == nil && passed < from {
 		up.Log.Warn("uploads have skipped a damaged segment", "topic", p.Topic(), "partition", p.Key().Partition,

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 
+	"golang.org/x/time/rate"
+
 	"varve/internal/base/jobs"
 	"varve/internal/bucket/objstore"
 	"varve/metadata"
@@ -20,6 +22,8 @@ type Uploader struct {
 	followerSlots *jobs.Limit
 	throttle      *objstore.Throttle
 
+	backlogSamples rate.Sometimes
+
 	repairPartition func(context.Context, *replica.Partition) error
 	updateFollower  func(context.Context, tier.Partition) error
 }
@@ -29,7 +33,8 @@ type Uploader struct {
 func NewUploader(s *tier.State, repair func(context.Context, *replica.Partition) error,
 	follow func(context.Context, tier.Partition) error) *Uploader {
 	return &Uploader{State: s, followerSlots: jobs.NewLimit(s.Config.Uploads),
-		throttle: &objstore.Throttle{Rate: s.Config.CopyRate}, repairPartition: repair, updateFollower: follow}
+		throttle: &objstore.Throttle{Rate: s.Config.CopyRate}, repairPartition: repair, updateFollower: follow,
+		backlogSamples: rate.Sometimes{Interval: s.Deferral.Interval / 2}}
 }
 
 // UploadPass serves the partitions that are led here (leading), or the others, as many at a time as

@@ -1,0 +1,130 @@
+package merge
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/google/uuid"
+
+	"varve/metadata"
+	"varve/replica"
+	"varve/tiering/internal/segment"
+)
+
+const (
+	// overdueAfter is the age from which a segment is compressed although uploads are behind. A lifecycle rule may
+	// turn it cold after a day.
+	overdueAfter = 6 * time.Hour
+	// suspension is for how long uploads defer nothing after an overdue segment was found. That bounds what a broker
+	// has to catch up on, if it is overloaded for good.
+	suspension = time.Hour
+)
+
+// compressDeferred merges each segment of p alone whose upload has deferred compression, which compresses it. It
+// takes its time from budget, as reindex does. What has to wait is left to a later pass.
+func (m *Merger) compressDeferred(ctx context.Context, p *replica.Partition, epoch int32, budget *time.Duration) error {
+	c, now := p.Config(), m.Now()
+	if !c.TierCompression || !c.RemoteStorage || c.RemoteCopyDisabled || m.Bucket.Source() != nil || now.IsZero() ||
+		!p.Leading() || m.Config.MergeRate() == 0 {
+		return nil
+	}
+	if last := m.compressed[p.Key()]; last.epoch == epoch &&
+		now.Sub(last.at) < idleIntervals*m.Config.RetentionInterval {
+		return nil
+	}
+	live, err := m.PackedRows(ctx, p)
+	if err != nil || live.OwnBytes < segment.MinDeferredBytes/2 {
+		return err
+	}
+
+	saved, err := m.loadCursor(ctx, p.Key())
+	if err != nil {
+		return err
+	}
+	cursor, err := m.rewind(ctx, p.Key(), saved, live.To)
+	if err != nil {
+		return err
+	}
+
+	err = m.compressFrom(ctx, p, epoch, &cursor, budget)
+	if err == nil {
+		m.compressed[p.Key()] = lastScan{epoch, live.To, now}
+	} else if !errors.Is(err, errPostponed) {
+		return err
+	}
+	if cursor == saved {
+		return nil
+	}
+	return m.saveCursor(ctx, p.Key(), cursor)
+}
+
+// compressFrom walks from the cursor to the end of p. It moves the cursor up to the first young segment: another
+// upload may still replace that one.
+func (m *Merger) compressFrom(ctx context.Context, p *replica.Partition, epoch int32, cursor *mergeCursor,
+	budget *time.Duration) error {
+	rules, settled := m.rulesOf(p), true
+	for row, err := range m.Catalog.Scan(ctx, p.Key(), cursor.Compressed) {
+		if err != nil {
+			return err
+		}
+
+		if segment.IsDeferred(&row) {
+			if *budget <= 0 {
+				return errPostponed
+			}
+			began := time.Now()
+			err := m.compressSegment(ctx, p, epoch, row, &cursor.Blocked)
+			*budget -= time.Since(began)
+			if err != nil {
+				return fmt.Errorf("compressing [%d, %d): %w", row.BaseOffset, row.EndOffset, err)
+			}
+		}
+
+		settled = settled && !rules.isYoung(row)
+		if settled {
+			cursor.Compressed = row.EndOffset
+		}
+	}
+	return nil
+}
+
+// compressSegment rewrites row, unless that cannot pay. If row is damaged, or a fork shares it, it is added to blocked.
+func (m *Merger) compressSegment(ctx context.Context, p *replica.Partition, epoch int32, row metadata.RemoteSegment,
+	blocked *blockedRange) error {
+	run, rules := []metadata.RemoteSegment{row}, m.rulesOf(p)
+	if rules.now.IsZero() || !p.Config().TierCompression {
+		return errPostponed
+	}
+	rules.unfit = func(uuid.UUID) bool { return false } // blockedAmong knows
+	if !rules.fit(&row) || rules.due(run, day) || row.LogBytes > m.MaxRewriteBytes() {
+		return nil
+	}
+
+	unfit, err := m.blockedAmong(ctx, run)
+	if err != nil {
+		return err
+	}
+	if len(unfit) > 0 {
+		blocked.add(row.BaseOffset, &row)
+		return nil
+	}
+	if moved, err := m.wasMovedToCold(ctx, run); moved || err != nil {
+		return err
+	}
+
+	if rules.now.Sub(row.ChangedAt) >= overdueAfter {
+		m.Deferral.Suspend(time.Now().Add(suspension))
+	} else if m.Deferral.IsBehind(time.Now()) || m.LeaderSlots.Saturated() {
+		return errPostponed
+	}
+	if ok, err := m.HasLeadersRecords(ctx, p); !ok {
+		return cmp.Or(err, errPostponed)
+	}
+	if ok, err := m.mayMergeBesideUploads(ctx, p, run); !ok {
+		return cmp.Or(err, errPostponed)
+	}
+	return m.merge(ctx, p, epoch, run)
+}

@@ -1,0 +1,144 @@
+package segment
+
+import (
+	"cmp"
+	"context"
+	"encoding/binary"
+	"hash/crc32"
+	"io"
+	"sort"
+
+	"varve/internal/bucket/objstore"
+	"varve/metadata"
+)
+
+// An object whose compression is deferred has the compressed form, but only its first frame is compressed. That pays
+// for the headers of the others, whose content is stored as it is. Compress writes no object that saves so little, so
+// the sizes in a row tell the two apart, also after a restore.
+const (
+	// MinDeferredBytes is the size below which the requests of a rewrite cost more than compressing at once.
+	MinDeferredBytes = 1 << 20
+	// firstFrameShare is the part of a segment that is compressed, up to maxFrameBytes.
+	firstFrameShare = 128
+	// maxBlockBytes is the limit of a zstd block. A raw frame has one block.
+	maxBlockBytes = 128 << 10
+	// rawFrameMagic is zstd's magic number, and the descriptor of a single segment with a size of four bytes.
+	rawFrameMagic = "\x28\xb5\x2f\xfd\xa0"
+)
+
+// IsDeferred reports whether the objects of row were written by DeferCompression.
+func IsDeferred(row *metadata.RemoteSegment) bool {
+	objects := row.Objects()
+	return objects.StoredBytes > 0 && !pays(objects.StoredBytes, objects.LogBytes)
+}
+
+// DeferCompression is Compress without most of the work: it returns an object that IsDeferred, and reads from b.Log.
+// If b is small, or its first bytes do not compress well, it returns nil and b stays as it is.
+func (b *Built) DeferCompression(ctx context.Context) (io.ReaderAt, error) {
+	size := b.Segment.LogBytes
+	if size < MinDeferredBytes {
+		return nil, nil
+	}
+
+	first := make([]byte, min(size/firstFrameShare, maxFrameBytes))
+	if err := readFullAt(b.Log, first, 0); err != nil {
+		return nil, err
+	}
+	frame := encodeFrame(nil, first)
+	if !pays(int64(len(frame)), int64(len(first))) {
+		return nil, nil
+	}
+
+	// As in Compress, the checksum is taken of what readers will get.
+	if err := decodeFrames(first, frame); err != nil {
+		return nil, err
+	}
+	object := &deferredObject{log: b.Log, contentCRC: crc32.Checksum(first, objstore.Castagnoli)}
+	object.add(frame, 0, nil)
+
+	var ends []int64
+	at, buf := int64(len(first)), make([]byte, maxBlockBytes)
+	for _, c := range b.Chunks {
+		for end := int64(c.end()); at < end; {
+			content := buf[:min(end-at, maxBlockBytes)]
+			if err := cmp.Or(ctx.Err(), readFullAt(b.Log, content, at)); err != nil {
+				return nil, err
+			}
+			object.add(rawFrameHeaders(content), at, content)
+			at += int64(len(content))
+		}
+		ends = append(ends, object.size)
+	}
+
+	if object.contentCRC != b.Segment.LogCRC32C {
+		return nil, ErrDamaged
+	}
+	if object.size > size { // no bundle may say that
+		return nil, nil
+	}
+	b.StoredEnds, b.StoredCRC32C, b.Segment.StoredBytes = ends, object.storedCRC, object.size
+	return object, nil
+}
+
+// rawFrameHeaders returns what stands before content in a frame that does not compress it.
+func rawFrameHeaders(content []byte) []byte {
+	const lastRawBlock = 1 // the low three bits of a block's header, which has its size in the other 21
+	block := len(content)<<3 | lastRawBlock
+
+	out := append(make([]byte, frameHeaderBytes), rawFrameMagic...)
+	out = binary.LittleEndian.AppendUint32(out, uint32(len(content)))
+	out = append(out, byte(block), byte(block>>8), byte(block>>16))
+	putFrameHeader(out, content, len(content))
+	return out
+}
+
+// A deferredObject puts headers between the bytes of a segment, and so needs no scratch file.
+type deferredObject struct {
+	log                   io.ReaderAt
+	frames                []deferredFrame
+	size                  int64
+	storedCRC, contentCRC uint32
+}
+
+// A deferredFrame is head, followed by bytes of the segment.
+type deferredFrame struct {
+	start, end int64 // in the object
+	head       []byte
+	position   int64 // in the segment
+}
+
+// add appends a frame. raw is what the segment has at position.
+func (o *deferredObject) add(head []byte, position int64, raw []byte) {
+	end := o.size + int64(len(head)+len(raw))
+	o.frames = append(o.frames, deferredFrame{start: o.size, end: end, head: head, position: position})
+	o.size = end
+
+	o.storedCRC = crc32.Update(o.storedCRC, objstore.Castagnoli, head)
+	o.storedCRC = crc32.Update(o.storedCRC, objstore.Castagnoli, raw)
+	o.contentCRC = crc32.Update(o.contentCRC, objstore.Castagnoli, raw)
+}
+
+// ReadAt implements io.ReaderAt.
+func (o *deferredObject) ReadAt(p []byte, offset int64) (n int, err error) {
+	for n < len(p) {
+		at := offset + int64(n)
+		i := sort.Search(len(o.frames), func(i int) bool { return o.frames[i].end > at })
+		if i == len(o.frames) {
+			return n, io.EOF
+		}
+
+		frame := &o.frames[i]
+		behindHead := at - frame.start - int64(len(frame.head))
+		if behindHead < 0 {
+			n += copy(p[n:], frame.head[at-frame.start:])
+			continue
+		}
+
+		raw := p[n:][:min(int64(len(p)-n), frame.end-at)]
+		if err := readFullAt(o.log, raw, frame.position+behindHead); err != nil {
+			return n, err
+		}
+		n += len(raw)
+	}
+	return n, nil
+}
