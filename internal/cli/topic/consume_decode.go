@@ -72,9 +72,9 @@ type verdict struct {
 	keyNote, valueNote error // why the field is not decoded, if a person should know
 }
 
-// isSilent reports whether the record is left out, and there is nothing to say about it.
+// isSilent reports whether there is nothing to say about the record.
 func (v *verdict) isSilent() bool {
-	return !v.wanted && !v.unreadable && v.err == nil && v.keyNote == nil && v.valueNote == nil
+	return !v.unreadable && v.err == nil && v.keyNote == nil && v.valueNote == nil
 }
 
 // prepare returns r as it is printed, or false if --key or --where leaves it out.

@@ -178,6 +178,9 @@ type rendered struct {
 	text []byte // of recordPrinter.render
 }
 
+// forLayout is the result for each record that a layout just prints. Sharing it saves an allocation.
+var forLayout = &rendered{verdict: verdict{wanted: true}}
+
 // printAll decodes, filters and renders the records of a poll on all cores, and prints them in order.
 func (r *Consumer) printAll(ctx context.Context, records []*kgo.Record) error {
 	ranges := map[kafkaops.PartitionName]kafkaops.PartitionRange{} // a copy, because printing changes r.parts
@@ -210,15 +213,19 @@ func (r *Consumer) printAll(ctx context.Context, records []*kgo.Record) error {
 // render is a parallel.Work. It returns nil for a record that is left out silently.
 func (r *Consumer) render(ctx context.Context, record *kgo.Record) (result *rendered, heldBytes int) {
 	v := r.decoder.examine(ctx, record)
-	if v.isSilent() {
+	heldBytes = len(record.Key) + len(record.Value) // may have been replaced by JSON
+	switch {
+	case v.isSilent() && !v.wanted:
 		return nil, 0
+	case v.isSilent() && r.Printed.layout != nil:
+		return forLayout, heldBytes
 	}
+
 	result = &rendered{verdict: v}
 	if v.wanted {
 		result.text, result.err = r.Printed.render(v.record)
 	}
-	decodedBytes := len(v.record.DecodedKey.JSON) + len(v.record.DecodedValue.JSON)
-	return result, len(result.text) + decodedBytes + len(record.Key) + len(record.Value)
+	return result, heldBytes + len(result.text) + len(v.record.DecodedKey.JSON) + len(v.record.DecodedValue.JSON)
 }
 
 func partitionOf(record *kgo.Record) kafkaops.PartitionName {
