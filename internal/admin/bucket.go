@@ -8,7 +8,7 @@ import (
 	"varve/internal/bucket/objstore"
 )
 
-// openBucket returns s.Bucket, or else opens the bucket of s.Config.
+// openBucket returns s.Bucket, or else opens the bucket of s.Config. Without s.Store it is only read.
 func (s *Service) openBucket(ctx context.Context) (*bucket.Handle, error) {
 	switch {
 	case s.Bucket != nil:
@@ -16,7 +16,7 @@ func (s *Service) openBucket(ctx context.Context) (*bucket.Handle, error) {
 	case s.Config.BucketURL == "":
 		return nil, errNoBucket
 	case s.Store == nil:
-		h, err := buckets.OpenCluster(ctx, s.Config.BucketURL, s.Config.BucketSourceURL)
+		h, err := buckets.OpenToRead(ctx, s.Config.BucketURL, s.Config.BucketSourceURL)
 		if err == nil {
 			err = objstore.CheckUnmarked(ctx, h)
 		}

@@ -35,7 +35,10 @@ const (
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-type bucket struct{ root string }
+type bucket struct {
+	root   string
+	marker string // the file in root without which it is not the bucket's directory
+}
 
 func init() { objstore.Drivers["file"] = Open }
 
@@ -60,7 +63,10 @@ func OpenExisting(_ context.Context, u *url.URL) (tiering.Bucket, error) {
 	if err != nil {
 		return nil, err
 	}
-	if _, err := os.Stat(filepath.Join(b.root, temporary)); err != nil {
+	if b.away() != nil { // a copy of a bucket may lack empty directories
+		b.marker = tiering.OwnerKey
+	}
+	if _, err := os.Stat(filepath.Join(b.root, b.marker)); err != nil {
 		return nil, fmt.Errorf("bucket %s is not the directory of a cluster: %w", tiering.Place(u), err)
 	}
 	return b, nil
@@ -70,7 +76,7 @@ func parse(u *url.URL) (*bucket, error) {
 	if u.Scheme != "file" || u.Host != "" || !filepath.IsAbs(u.Path) {
 		return nil, fmt.Errorf("bucket %s: want file:///absolute/directory", tiering.Place(u))
 	}
-	return &bucket{filepath.Clean(u.Path)}, tiering.CheckURL(u)
+	return &bucket{root: filepath.Clean(u.Path), marker: temporary}, tiering.CheckURL(u)
 }
 
 // clean removes the temporary files that were last written before the time.
@@ -117,7 +123,7 @@ func (b *bucket) failed(op, key string, err error) error {
 // away returns an error if the bucket's directory is not there, or is another one: its file system
 // may not be mounted. Then nobody can say that an object is gone.
 func (b *bucket) away() error {
-	_, err := os.Stat(filepath.Join(b.root, temporary))
+	_, err := os.Stat(filepath.Join(b.root, b.marker))
 	if err != nil {
 		return fmt.Errorf("%w: %w", tiering.ErrUnavailable, err)
 	}

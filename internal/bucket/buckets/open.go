@@ -34,6 +34,22 @@ func OpenCluster(ctx context.Context, own, source string) (*bucket.Handle, error
 	return h, nil
 }
 
+// OpenToRead is OpenCluster for a program that only reads. The Handle refuses writes, and no directory is made.
+func OpenToRead(ctx context.Context, own, source string) (*bucket.Handle, error) {
+	h := bucket.New(configOfExisting(own, source))
+	if err := h.Connect(ctx); err != nil {
+		return nil, err
+	}
+	return h.ReadOnly(), nil
+}
+
+// configOfExisting is Config that makes no directory.
+func configOfExisting(own, source string) bucket.Config {
+	cfg := Config(own, source)
+	cfg.Open = func(ctx context.Context) (tiering.Bucket, error) { return OpenExisting(ctx, own) }
+	return cfg
+}
+
 // Config returns how to connect to the bucket of varve.bucket.url. source is SourceSetting, and may be empty. No
 // error repeats a part of a URL that may be secret.
 func Config(own, source string) bucket.Config {

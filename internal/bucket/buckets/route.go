@@ -65,10 +65,16 @@ const pollInterval = 200 * time.Millisecond
 // Open returns the driver of r. That of two stores connects to each at its first request, so that one serves reads
 // while the other is down.
 func (r Route) Open(ctx context.Context, store *postgres.Store) (objstore.Bucket, error) {
+	return r.open(ctx, store, Config)
+}
+
+// open is Open with a function that says how each store is opened.
+func (r Route) open(ctx context.Context, store *postgres.Store,
+	config func(own, source string) bucket.Config) (objstore.Bucket, error) {
 	if r.New == "" {
-		return openDriver(ctx, r.Old, false)
+		return config(r.Old, "").Open(ctx)
 	}
-	d := bucket.Dual{Old: bucket.New(Config(r.Old, "")), New: bucket.New(Config(r.New, ""))}
+	d := bucket.Dual{Old: bucket.New(config(r.Old, "")), New: bucket.New(config(r.New, ""))}
 	if d.Bucket = d.Old; r.Read == r.New {
 		d.Bucket = d.New
 	}
@@ -83,14 +89,14 @@ func (r Route) Open(ctx context.Context, store *postgres.Store) (objstore.Bucket
 	return d, nil
 }
 
-// OpenCurrent is OpenCluster for the place where store has the bucket now.
+// OpenCurrent is OpenCluster for the place where store has the bucket now. It makes no directory: brokers have.
 func OpenCurrent(ctx context.Context, store *postgres.Store, own, source string) (*bucket.Handle, error) {
 	route, err := Locate(ctx, store, own)
 	if err != nil {
 		return nil, err
 	}
 	cfg := Config(own, source)
-	cfg.Open = func(ctx context.Context) (objstore.Bucket, error) { return route.Open(ctx, store) }
+	cfg.Open = func(ctx context.Context) (objstore.Bucket, error) { return route.open(ctx, store, configOfExisting) }
 	h := bucket.New(cfg)
 	return h, h.Connect(ctx)
 }
