@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/google/uuid"
 	"golang.org/x/sync/errgroup"
@@ -32,6 +33,7 @@ const earlyListers = 2
 type Survey struct {
 	bucket tiering.Bucket
 	space  *spill.Space
+	scope  SurveyScope
 	cancel context.CancelFunc
 	// awaited is closed when Reconcile waits for the listing.
 	awaited chan struct{}
@@ -50,9 +52,21 @@ func BeginSurvey(ctx context.Context, bucket tiering.Bucket) *Survey {
 
 // BeginSurveyIn is BeginSurvey with a place for a listing that may not fit into memory.
 func BeginSurveyIn(ctx context.Context, bucket tiering.Bucket, space *spill.Space) *Survey {
+	return BeginSurveyOf(ctx, bucket, space, SurveyScope{Prefixes: tiering.Spread()})
+}
+
+// A SurveyScope is the part of a bucket that a Survey lists. The Manifest must have all rows of its partitions.
+type SurveyScope struct {
+	Prefixes []string
+	// Wanted chooses among their objects, by partition and time of upload. It is called concurrently. nil: all.
+	Wanted func(metadata.TopicPartition, time.Time) bool
+}
+
+// BeginSurveyOf is BeginSurveyIn for a part of the bucket.
+func BeginSurveyOf(ctx context.Context, bucket tiering.Bucket, space *spill.Space, scope SurveyScope) *Survey {
 	ctx, cancel := context.WithCancel(ctx)
 	s := &Survey{bucket: bucket, cancel: cancel, awaited: make(chan struct{}), done: make(chan struct{}),
-		space: space, listed: space.NewTable(objectsBytes)}
+		space: space, scope: scope, listed: space.NewTable(objectsBytes)}
 	go func() {
 		defer close(s.done)
 		s.err = s.listSegments(ctx)
@@ -159,6 +173,9 @@ func (s *Survey) listPrefix(ctx context.Context, prefix string, out chan<- []lis
 			last := &batch[len(batch)-1]
 			last.objects = last.with(true, o.Size)
 		} else if seg, isLog, ok := tiering.ParseKey(o.Key); ok {
+			if s.scope.Wanted != nil && !s.scope.Wanted(seg.TopicPartition, o.Modified) {
+				return true
+			}
 			if len(batch) == batchSize {
 				out <- batch
 				batch = make([]listedSegment, 0, batchSize)
@@ -187,7 +204,7 @@ func (s *Survey) listSegments(ctx context.Context) error {
 		}
 	})
 
-	spread := tiering.Spread()
+	spread := s.scope.Prefixes
 	step := progress.Begin(ctx, "listing the prefixes of the bucket", len(spread))
 	defer step.End()
 	prefixes := make(chan string, len(spread))

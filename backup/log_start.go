@@ -68,6 +68,10 @@ func (a *adoption) raiseLogStarts(ctx context.Context, uploads []*tiering.Bundle
 		return !adopted[b.Segment.ID] || !a.hasLineage(b) || b.Lineage.LogStart == 0
 	})
 	for _, own := range byPartition(uploads, func(b *tiering.Bundle) *metadata.RemoteSegment { return &b.Segment }) {
+		if d.LogStarts == nil {
+			d.LogStarts = map[metadata.TopicPartition]int64{}
+		}
+		d.LogStarts[own[0].Segment.TopicPartition] = own[0].Lineage.LogStart
 		if err := a.raiseLogStart(ctx, own[0], d); err != nil {
 			return err
 		}

@@ -1,13 +1,10 @@
 package backup
 
 import (
-	"bufio"
 	"cmp"
 	"context"
 	"encoding/hex"
 	"errors"
-	"fmt"
-	"io"
 	"log/slog"
 	"slices"
 	"strconv"
@@ -177,56 +174,4 @@ func (c *Checkpoint) hasOffsetsOf(other *Checkpoint) bool {
 	return c.table(topicTable).hasRowsOf(other.table(topicTable)) &&
 		c.table(offsetTable).hasRowsOf(other.table(offsetTable)) &&
 		(shares == nil && otherShares == nil || shares.hasRowsOf(otherShares))
-}
-
-// copied turns a value in the text format of COPY into what it stands for.
-var copied = strings.NewReplacer(`\\`, `\`, `\b`, "\b", `\f`, "\f", `\n`, "\n", `\r`, "\r", `\t`, "\t", `\v`, "\v")
-
-// eachRow calls use with the values of some columns, for each row of a table. The columns must be
-// NOT NULL.
-func (c *Checkpoint) eachRow(ctx context.Context, bucket tiering.Bucket, table string, columns []string,
-	use func(values []string) error) error {
-	t := c.table(table)
-	if t == nil {
-		return fmt.Errorf("the backup has no table %s", table)
-	}
-
-	// A later version may have put other columns between these.
-	places := make([]int, len(columns))
-	for i, column := range columns {
-		places[i] = slices.Index(t.Columns, column)
-		if places[i] < 0 {
-			return fmt.Errorf("table %s in the backup has no column %s", table, column)
-		}
-	}
-
-	return t.stream(ctx, bucket, func(rows io.Reader) error {
-		var fields []string
-		values := make([]string, len(columns))
-		escaped := make([]string, len(columns)) // as the row before has the values
-		for lines := bufio.NewReader(rows); ; {
-			line, err := lines.ReadString('\n')
-			if errors.Is(err, io.EOF) {
-				return nil
-			}
-			if err != nil {
-				return err
-			}
-
-			// Thinning reads all offsets of all checkpoints, and the replacer is slow.
-			fields = slices.AppendSeq(fields[:0], strings.SplitSeq(strings.TrimSuffix(line, "\n"), "\t"))
-			for i, place := range places {
-				switch field := fields[place]; {
-				case !strings.Contains(field, `\`):
-					values[i] = field
-				case field != escaped[i]:
-					values[i] = copied.Replace(field)
-				}
-				escaped[i] = fields[place]
-			}
-			if err := use(values); err != nil {
-				return err
-			}
-		}
-	})
 }

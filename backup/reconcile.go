@@ -49,6 +49,8 @@ type Differences struct {
 	LeftAlone []LeftAlone
 	// Trimmed are the logs that begin later than the checkpoint says.
 	Trimmed []Trimmed
+	// LogStarts are those that the latest adopted uploads state. A restore may leave a log start lower.
+	LogStarts map[metadata.TopicPartition]int64
 	// Names are those under which each topic has uploaded segments after the checkpoint, the
 	// latest first.
 	Names map[metadata.TopicID][]string

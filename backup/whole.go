@@ -21,6 +21,13 @@ func Choose(ctx context.Context, bucket tiering.Bucket, until time.Time, log *sl
 	})
 }
 
+// UseNewest calls use with the newest checkpoint, and again with the one before while use finds one damaged. log
+// names those.
+func UseNewest(ctx context.Context, bucket tiering.Bucket, log *slog.Logger, use func(*Checkpoint) error) error {
+	_, err := useNewest(ctx, bucket, time.Time{}, warnOfDamage(log), use)
+	return err
+}
+
 // NewestWhole returns the newest checkpoint of which all rows can be read. It returns nil if there
 // is none. log names those that are damaged.
 func NewestWhole(ctx context.Context, bucket tiering.Bucket, log *slog.Logger) (*Checkpoint, error) {

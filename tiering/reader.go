@@ -4,8 +4,10 @@ import (
 	"context"
 
 	"varve/commitlog"
+	"varve/internal/bucket/segmentpage"
 	"varve/internal/table/source"
 	"varve/metadata"
+	"varve/tiering/internal/manifest"
 	"varve/tiering/internal/pin"
 	"varve/tiering/internal/reader"
 )
@@ -25,6 +27,20 @@ func NewReader(m *Manager, cfg ReaderConfig) *Reader {
 		m.pinner.Store(pin.New(m.state, cfg.Disk))
 	}
 	return &Reader{reader.New(m.state.Catalog, m.state, cfg)}
+}
+
+// A PagedLister lists live segments, and summarizes the older ones.
+type PagedLister interface {
+	SegmentLister
+	segmentpage.Store
+}
+
+// NewReaderOf returns a reader of the live segments of l, for a program that has no logs.
+func NewReaderOf(l PagedLister, cfg ReaderConfig) *Reader {
+	catalog := manifest.NewCatalog(l)
+	catalog.Pages = l
+	catalog.SetCacheBytes(cfg.MemoryBytes / 8)
+	return &Reader{reader.New(catalog, nil, cfg)}
 }
 
 // Close ends the reads under way and waits for them.

@@ -36,11 +36,13 @@ type abortedID struct {
 func (o Options) newRecovery(ctx context.Context, report *Report,
 	rank func(uuid.UUID) (int, bool)) (*commits.Recovery, error) {
 	r := &commits.Recovery{Backup: report.MetadataOf}
-	newest, err := backup.Choose(ctx, o.Bucket, time.Time{}, slog.New(slog.DiscardHandler))
-	if err == nil {
-		r.Backup = newest.TakenAt
-	} else if errors.Is(err, tiering.ErrUnavailable) {
-		return nil, err
+	if !o.isView { // the report of a View is of the newest one
+		newest, err := backup.Choose(ctx, o.Bucket, time.Time{}, slog.New(slog.DiscardHandler))
+		if err == nil {
+			r.Backup = newest.TakenAt
+		} else if errors.Is(err, tiering.ErrUnavailable) {
+			return nil, err
+		}
 	}
 
 	body, err := o.Bucket.Get(ctx, commits.UnshippedKey, 0, -1)

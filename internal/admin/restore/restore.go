@@ -58,6 +58,7 @@ type Options struct {
 
 	own       tiering.Bucket // of a clone, for which Bucket is the source
 	takenOver time.Time      // zero for a clone
+	isView    bool           // see ReadView
 }
 
 // Run takes the bucket over and fills the database. Brokers refuse that database until Run has

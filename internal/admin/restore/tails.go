@@ -10,25 +10,49 @@ import (
 
 	"varve/backup"
 	"varve/internal/replication/commits"
-	"varve/internal/store/postgres"
 	"varve/metadata"
 	"varve/tiering"
 )
+
+// A tailStore is the metadata that tail objects add to: a database that is being restored, or that of a View.
+type tailStore interface {
+	tiering.SegmentLister
+	Snapshot(context.Context) (*metadata.Image, error)
+	SegmentsByID(context.Context, []uuid.UUID) ([]metadata.RemoteSegment, error)
+	StartOfLastSegments(ctx context.Context, tp metadata.TopicPartition, n int) (int64, error)
+	PartitionSegments(ctx context.Context, tp metadata.TopicPartition, from int64) (metadata.PartitionSegments, error)
+	IsMissingSinceRestore(ctx context.Context, segment uuid.UUID) (bool, error)
+	IsLossAccepted(ctx context.Context, tp metadata.TopicPartition, from, to int64) (bool, error)
+
+	LowerLogStart(ctx context.Context, tp metadata.TopicPartition, offset int64) error
+	AdoptEdit(context.Context, metadata.SegmentEdit) (bool, error)
+	AdoptDoomed(context.Context, []metadata.RemoteSegment) error
+	AdoptReplicated(ctx context.Context, cluster uuid.UUID, topic metadata.TopicID, name string,
+		n, replicas int) (bool, error)
+	AdoptDeletion(ctx context.Context, id metadata.TopicID, name string) error
+	AdoptUndeletion(ctx context.Context, id metadata.TopicID, name string) error
+	AdoptConfigs(ctx context.Context, id metadata.TopicID, configs map[string]string) error
+	AdoptFirstEpochs(context.Context, []*metadata.Topic) error
+}
 
 // tails are the tail objects as a restore without disks uses them. With the disks it takes only offsets:
 // brokers remember more, and a partition that has lost all replicas reads them when it is rebuilt.
 type tails struct {
 	index    *tiering.ReplayIndex
 	recovery *commits.Recovery
-	store    *postgres.Store
+	store    tailStore
 	backup   tiering.ReplayVersion
 	// undo says that an earlier backup was asked for. Then tails only add topics, partitions and records:
 	// a later deletion or setting may be the mistake.
 	undo bool
+	// only has the partitions that are replayed; nil: all.
+	only map[metadata.TopicPartition]bool
 }
 
+func (t *tails) replays(tp metadata.TopicPartition) bool { return t.only == nil || t.only[tp] }
+
 // readTails reads the directories of the tail objects.
-func (o Options) readTails(ctx context.Context, store *postgres.Store, report *Report) (*tails, error) {
+func (o Options) readTails(ctx context.Context, store tailStore, report *Report) (*tails, error) {
 	im, err := store.Snapshot(ctx)
 	if err != nil {
 		return nil, err
@@ -79,7 +103,7 @@ func (t *tails) targets(ctx context.Context, missing []uuid.UUID) (targets []*ti
 	}
 	t.recovery.Stored = func(ctx context.Context, tp metadata.TopicPartition) (*commits.Stored, error) {
 		topic := im.Topics[tp.TopicID]
-		if im.Partition(tp) == nil || topic.Configs["remote.storage.enable"] == "false" ||
+		if im.Partition(tp) == nil || !t.replays(tp) || topic.Configs["remote.storage.enable"] == "false" ||
 			topic.Configs["remote.log.copy.disable"] == "true" {
 			return nil, nil
 		}
@@ -95,6 +119,9 @@ func (t *tails) targets(ctx context.Context, missing []uuid.UUID) (targets []*ti
 			continue
 		}
 		for _, p := range topic.Partitions {
+			if !t.replays(p.TopicPartition) {
+				continue
+			}
 			target, err := t.index.NewTarget(ctx, im, p, t.backup.Rank, t.lastSegments)
 			if err != nil {
 				return nil, err

@@ -66,9 +66,12 @@ func (s *Space) NewTable(valueBytes int) *Table {
 	return &Table{space: *s, buffer: Buffer{Disk: s.disk}, rowBytes: idBytes + valueBytes}
 }
 
+// ShardOf returns the shard that has the rows of id.
+func ShardOf(id uuid.UUID) int { return int(crc32.ChecksumIEEE(id[:]) % Shards) }
+
 // Add copies a row into t. If that fails, so does Each.
 func (t *Table) Add(id uuid.UUID, value []byte) {
-	shard := crc32.ChecksumIEEE(id[:]) % Shards
+	shard := ShardOf(id)
 	if full := t.pending[shard]; len(full)+t.rowBytes > blockBytes {
 		block, err := t.buffer.Add(full)
 		if err != nil && t.space.required {

@@ -32,6 +32,8 @@ type Recovery struct {
 	Stored func(context.Context, metadata.TopicPartition) (*Stored, error)
 	// Rewritten has the segments in which the replay has changed markers.
 	Rewritten []metadata.RemoteSegment
+	// Changed has the offsets of the commit markers that the replay has turned into aborts.
+	Changed map[metadata.TopicPartition][]int64
 
 	mu   sync.Mutex
 	rank int
@@ -71,6 +73,14 @@ func (r *Recovery) Add(rank int, records []Record) {
 			r.all[id].Spans[s.TopicPartition] = s
 		}
 	}
+}
+
+// NoteChange adds a marker to Changed.
+func (r *Recovery) NoteChange(tp metadata.TopicPartition, offset int64) {
+	if r.Changed == nil {
+		r.Changed = map[metadata.TopicPartition][]int64{}
+	}
+	r.Changed[tp] = append(r.Changed[tp], offset)
 }
 
 // Transactions returns all in the order of their commits.
@@ -182,4 +192,30 @@ func (r *Recovery) Offsets() (committed, aborted []Offset) {
 		}
 	}
 	return slices.Collect(maps.Values(last)), slices.Collect(maps.Values(undone))
+}
+
+// AddRelated adds to partitions all those on which Decide may base the outcome of a transaction in one of them.
+func (r *Recovery) AddRelated(partitions map[metadata.TopicPartition]bool) {
+	producers, inputs := map[int64]bool{}, map[input]bool{}
+	isWritten := func(tp metadata.TopicPartition) bool { return partitions[tp] }
+	isRead := func(o Offset) bool { return inputs[o.input()] }
+
+	for left, before := r.Transactions(), -1; len(left) != before; {
+		before = len(left)
+		left = slices.DeleteFunc(left, func(t *Transaction) bool {
+			if !producers[t.Producer] && !slices.ContainsFunc(t.Partitions, isWritten) &&
+				!slices.ContainsFunc(t.Offsets, isRead) {
+				return false
+			}
+			producers[t.Producer] = true
+			for _, tp := range t.Partitions {
+				partitions[tp] = true
+			}
+			for _, o := range t.Offsets {
+				partitions[o.TopicPartition] = true
+				inputs[o.input()] = true
+			}
+			return true
+		})
+	}
 }

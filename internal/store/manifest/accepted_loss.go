@@ -16,6 +16,11 @@ import (
 // start has passed it, and tells that gap from others.
 const reasonLost = "lost, and given up by an operator"
 
+// IsGivenUp reports whether s is such a row.
+func IsGivenUp(s *metadata.RemoteSegment) bool {
+	return s.State == metadata.SegmentGone && s.Reason == reasonLost
+}
+
 // IsAcceptedLoss holds for such a row o, as long as it stays.
 const IsAcceptedLoss = `(o.state = 3 AND o.reason = '` + reasonLost + `' AND EXISTS (SELECT FROM partition AS p
 	WHERE p.topic_id = o.topic_id AND p.partition = o.partition AND p.log_start_offset < o.end_offset))`

@@ -97,18 +97,28 @@ func mergedInto(ctx context.Context, tx pgx.Tx, seg metadata.RemoteSegment) (ids
 		return nil, err == nil, err
 	}
 
+	logStart, _, err := logStartOf(ctx, tx, tp)
+	ids, may = TakesPlaceOf(seg, live, logStart)
+	return ids, may, err
+}
+
+// TakesPlaceOf is the rule of Adopt. live are the segments that overlap seg, and ids theirs.
+func TakesPlaceOf(seg metadata.RemoteSegment, live []metadata.RemoteSegment, logStart int64) (ids []uuid.UUID,
+	may bool) {
+	if len(live) == 0 {
+		return nil, true
+	}
 	ids = make([]uuid.UUID, len(live))
 	for i, was := range live {
 		if was.BaseOffset < seg.BaseOffset || was.EndOffset > seg.EndOffset || was.LeaderEpoch > seg.LeaderEpoch ||
 			was.Reason == metadata.CopyOfCompacted {
-			return nil, false, nil
+			return nil, false
 		}
 		ids[i] = was.ID
 	}
 
-	logStart, _, err := logStartOf(ctx, tx, tp)
 	_, adds := manifest.FirstUncovered([]metadata.RemoteSegment{seg}, live, logStart)
-	return ids, adds || isErasureOf(&seg, &live[0]), err
+	return ids, adds || isErasureOf(&seg, &live[0])
 }
 
 // isErasureOf reports whether seg looks like was without some records. Release 86d9cafb does not say

@@ -240,7 +240,10 @@ func (c *cutter) abort(tp metadata.TopicPartition, aborted map[int64]int64,
 		for _, m := range l.markers[producer] {
 			if !m.commit || m.time < since {
 				continue
-			} else if outdated[m.source] = true; m.source >= 0 {
+			}
+			c.recovery.NoteChange(tp, m.offset)
+			outdated[m.source] = true
+			if m.source >= 0 {
 				continue
 			}
 			if _, err := c.scratch.file.ReadAt(b, m.position); err != nil {

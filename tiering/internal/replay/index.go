@@ -7,6 +7,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/google/uuid"
 
@@ -281,6 +282,16 @@ func (x *Index) LastLeader(tp metadata.TopicPartition) *Leader {
 		return &l.leaders[0].Leader
 	}
 	return nil
+}
+
+// Newest returns when the latest object was stored, by the store's clock. It is zero if there is none.
+func (x *Index) Newest() (at time.Time) {
+	for _, o := range x.objects {
+		if o.Modified.After(at) {
+			at = o.Modified
+		}
+	}
+	return at
 }
 
 // Damaged returns the keys of the objects that were found damaged or archived so far.
