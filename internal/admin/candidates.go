@@ -96,6 +96,23 @@ func (s *Service) Candidates(ctx context.Context, who Caller, req CandidatesRequ
 	return c.run(ctx)
 }
 
+// A SegmentList returns at most limit of the live segments of tp that end behind from.
+type SegmentList func(ctx context.Context, tp metadata.TopicPartition, from int64,
+	limit int) ([]manifest.IndexedSegment, error)
+
+// CandidatesInBucket is Service.Candidates for a reader of the bucket alone. topic is nil if there is none.
+func CandidatesInBucket(ctx context.Context, req CandidatesRequest, topic *metadata.Topic, bucket objstore.Bucket,
+	list SegmentList) (*CandidatesPage, error) {
+	c, err := newCandidateSearch(req, topic)
+	if err != nil {
+		return nil, err
+	}
+	c.bucket = bucket
+	c.list = list
+	c.localStart = func(*metadata.Partition) int64 { return math.MaxInt64 }
+	return c.run(ctx)
+}
+
 // A candidateSearch makes one page.
 type candidateSearch struct {
 	req      CandidatesRequest
@@ -103,7 +120,7 @@ type candidateSearch struct {
 	from, to int64 // timestamps, both inclusive
 
 	bucket     objstore.Bucket // nil: none could be opened
-	list       func(context.Context, metadata.TopicPartition, int64, int) ([]manifest.IndexedSegment, error)
+	list       SegmentList
 	localStart func(*metadata.Partition) int64 // of the leader's log; 0 if unknown
 	// pagesOutside is nil without a time range.
 	pagesOutside func(context.Context, metadata.TopicPartition, int64, int64, int64) ([]segmentpage.Summary, error)

@@ -49,6 +49,15 @@ func (a *ClientFlags) Ask(cmd *cobra.Command, do func(context.Context, *kadm.Cli
 	return do(cmd.Context(), kadm.NewClient(a.Client))
 }
 
+// AskOrRead is Ask for a command with the flags of a bucket.
+func (a *ClientFlags) AskOrRead(cmd *cobra.Command, wanted Selection,
+	do func(context.Context, *kadm.Client) error) error {
+	if err := a.Check(); err != nil {
+		return err
+	}
+	return a.WithBucket(cmd, wanted, func() error { return a.Ask(cmd, do) })
+}
+
 // AskForEach calls do for every name, and prints how each call has ended. kind is what the names
 // are, such as TOPIC.
 func (a *ClientFlags) AskForEach(cmd *cobra.Command, kind string, names []string,

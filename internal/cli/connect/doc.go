@@ -8,6 +8,8 @@
 // An id may be unavailable: brokers are down, older ones report none over HTTP, and a third-party registry has none.
 // Cluster.verifyWithoutID has the rules for that, and docs/cli.md explains them to users.
 //
+// With --bucket no cluster is chosen: Flags.WithBucket has clients in this process read that bucket.
+//
 // Commands about one broker's own setup (broker, doctor, healthcheck, config, bucket check) choose no cluster: they
 // read their settings as that broker does.
 package connect

@@ -29,12 +29,17 @@ type Flags struct {
 	Config      string // path of a broker's configuration
 	URL         string // of Postgres
 
+	Bucket       string // URL; see WithBucket
+	BucketSource string // URL, if Bucket is that of a clone
+
 	IgnoresCurrent   bool // only a profile that is named counts
 	UsesAdmin        bool // the command runs admin operations, so VARVE_ADMIN_URL turns off the current profile
 	OnlyReadsSchemas bool // any source may name a third-party registry
 
 	cmd    *cobra.Command // prints warnings; nil: the flags belong to no command
 	inputs *inputs        // nil before Resolve
+
+	reading *bucketReading // nil: the command asks a cluster
 }
 
 // AddFlags adds the flags of a Kafka client to a command.
@@ -106,6 +111,9 @@ func (f *Flags) namesPostgres() bool { return f.Config+f.URL != "" }
 
 // Open is Resolve and Cluster.Kafka.
 func (f *Flags) Open(ctx context.Context, options ...kgo.Opt) (*kgo.Client, error) {
+	if f.reading != nil {
+		return f.reading.kafka(options...)
+	}
 	c, err := f.Resolve(ctx)
 	if err != nil {
 		return nil, err
@@ -124,6 +132,9 @@ func (f *Flags) Admin(ctx context.Context, do func(Admin) error) error {
 
 // Registry is Resolve and Cluster.Registry. kafka is a client from Open, or nil.
 func (f *Flags) Registry(ctx context.Context, kafka *kgo.Client) (*client.Client, error) {
+	if f.reading != nil {
+		return f.reading.schemas()
+	}
 	c, err := f.Resolve(ctx)
 	if err != nil {
 		return nil, err
@@ -155,7 +166,8 @@ func (f *Flags) Read(ctx context.Context) (*kafkaclient.Config, error) {
 func (f *Flags) FlagsAgain() string {
 	var line strings.Builder
 	for _, flag := range [][2]string{{"--brokers", cmp.Or(f.Brokers, f.Bootstrap)},
-		{"--command-config", f.Settings}, {"--profile", f.Profile}} {
+		{"--command-config", f.Settings}, {"--profile", f.Profile}, {"--bucket", urls.Redact(f.Bucket)},
+		{"--bucket-source", urls.Redact(f.BucketSource)}} {
 		if flag[1] != "" {
 			fmt.Fprintf(&line, " %s %s", flag[0], textfmt.ShellWord(flag[1]))
 		}

@@ -12,6 +12,10 @@ import (
 
 // Index returns the brokers' index of keys and times. It looks for their HTTP port once, at its first use.
 func (f *Flags) Index() kafkaops.Index {
+	if f.reading != nil {
+		return admin.NewIndex(f.reading.source.Candidates)
+	}
+
 	var once sync.Once
 	var api Admin
 	var noAPI error

@@ -18,6 +18,7 @@ import (
 	"varve/internal/cli/connect"
 	"varve/internal/cli/output"
 	"varve/internal/client/kafkaops"
+	"varve/metadata"
 )
 
 // A ConsumeOptions is one run of varve topic consume.
@@ -69,6 +70,9 @@ a broker's HTTP port. Without it, the same records take longer.
 --key with --last prints only the key's last committed record, which it searches from the end. The exit code is 0 if
 that has a value, 3 if it deletes the key, and 4 if the topic has none.
 
+--bucket reads the cluster's bucket instead of asking brokers, and stops at its end. If that lacks records, the exit
+code is 1. docs/replay.md has more.
+
 --format is json, yaml, text (the values), wide, or a layout of franz-go: '%t %p %o %k %v\n' prints topic, partition,
 offset, key and value. docs/topics.md has more.
 
@@ -87,21 +91,29 @@ func topicConsumeCommand() *cobra.Command {
   varve topic consume orders -k customer-7 -o :end
   varve topic consume customers -k customer-7 --last -f text
   varve topic consume orders --where 'cents > 500' -o :end -f text --use-schema-registry
+  varve topic consume orders --bucket s3://acme-varve/prod -o @2026-01-01:2026-02-01 -p 0,1
   varve topic consume jobs --share-group workers -n 1 --ack reject`,
 		Args: cobra.MinimumNArgs(1),
 		RunE: func(cmd *cobra.Command, topics []string) error {
 			if err := c.check(cmd); err != nil {
 				return err
 			}
-			if c.last {
-				return c.runLast(cmd.Context(), topics[0])
+			wanted, err := c.inBucket(topics)
+			if err != nil {
+				return err
 			}
-			return c.Run(cmd.Context(), topics)
+			return c.WithBucket(cmd, wanted, func() error {
+				if c.last {
+					return c.runLast(cmd.Context(), topics[0])
+				}
+				return c.Run(cmd.Context(), topics)
+			})
 		},
 	}
 
 	c.AddFlags(cmd)
 	c.AddRegistryFlag(cmd)
+	c.AddBucketFlags(cmd)
 	c.OnlyReadsSchemas = true
 	c.decoding.addFlag(cmd)
 	flags := cmd.Flags()
@@ -127,12 +139,18 @@ func topicConsumeCommand() *cobra.Command {
 // check reads the flags.
 func (c *ConsumeOptions) check(cmd *cobra.Command) error {
 	c.decoding.notes = cmd.ErrOrStderr()
-	err := cmp.Or(c.checkLastFlags(cmd), c.checkShareFlags(cmd), c.decoding.check())
+	err := cmp.Or(c.CheckBucketFlags(cmd, "group", "share-group", "ack"), c.checkLastFlags(cmd),
+		c.checkShareFlags(cmd), c.decoding.check())
 	if err != nil {
 		return err
 	}
 	if c.Wanted, err = kafkaops.ParseRange(c.offset, time.Now()); err != nil {
 		return fmt.Errorf("--offset %s: %w", c.offset, err)
+	}
+	if c.Bucket != "" && c.Wanted.To.Anchor == kafkaops.Nowhere {
+		if err := c.endWithBucket(); err != nil {
+			return err
+		}
 	}
 	if c.Num < 0 {
 		return fmt.Errorf("--num %d: take 0, for no limit, or more", c.Num)
@@ -172,6 +190,31 @@ func (c *ConsumeOptions) check(cmd *cobra.Command) error {
 		}
 	}
 	return nil
+}
+
+// endWithBucket gives an end to a range without one.
+func (c *ConsumeOptions) endWithBucket() error {
+	if c.Wanted.From == (kafkaops.Bound{Anchor: kafkaops.AtEnd}) {
+		return errors.New("--bucket does not wait for new records: give another --offset, such as -10 for the last ten")
+	}
+	c.Wanted.To = kafkaops.Bound{Anchor: kafkaops.AtEnd}
+	if !c.last && c.Num == 0 {
+		fmt.Fprintln(c.decoding.notes, "note: with --bucket the command stops at the bucket's end, as with --offset :end")
+	}
+	return nil
+}
+
+// inBucket returns what the command reads if it has --bucket.
+func (c *ConsumeOptions) inBucket(names []string) (connect.Selection, error) {
+	isWanted, err := selection{isRegex: c.Regex}.matcher(names)
+	wanted := connect.Selection{Topics: isWanted, Partitions: c.partitions, Purpose: connect.ForRecords}
+	if c.Regex {
+		wanted.Topics = func(name string) bool { return name != metadata.OffsetsTopic && isWanted(name) }
+	}
+	if c.committed {
+		wanted.Purpose = connect.ForCommittedRecords
+	}
+	return wanted, err
 }
 
 func (c *ConsumeOptions) filters() bool { return c.key != nil || c.where != nil }

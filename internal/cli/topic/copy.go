@@ -19,7 +19,9 @@ import (
 type copyOptions struct {
 	connect.ClientFlags
 	from, to     copySide
+	bucket       connect.Flags // of the source
 	appends      bool
+	partitions   []int32
 	startOffsets []string
 }
 
@@ -30,7 +32,9 @@ Repeat the command after an interruption, or to copy what is new: it goes on whe
 status is 1 if the target lacks anything, as behind an open transaction.
 
 --from-brokers or --from-config names another cluster for the source, and --to-brokers or --to-config for the target.
-With --to-file or --from-file, a file of JSON lines takes the place of one topic.`
+With --to-file or --from-file, a file of JSON lines takes the place of one topic.
+
+--bucket reads the source from its cluster's bucket, without brokers. With --partitions, several machines share a copy.`
 
 func topicCopyCommand() *cobra.Command {
 	o := copyOptions{from: copySide{direction: "from", role: "source"}, to: copySide{direction: "to", role: "target"}}
@@ -42,7 +46,8 @@ func topicCopyCommand() *cobra.Command {
   varve topic copy orders orders --to-brokers staging:9092 --to-opt user=ann --to-opt pass.file=secret.txt
   varve topic copy orders orders --from-config kafka.properties --append --start-offsets 0:100,1:50
   varve topic copy orders --to-file orders.jsonl
-  varve topic copy --from-file orders.jsonl orders-restored`,
+  varve topic copy --from-file orders.jsonl orders-restored
+  varve topic copy orders orders --bucket s3://acme-varve/prod --brokers staging:9092 --partitions 0,1`,
 		Args: o.checkArgs,
 		RunE: o.run,
 	}
@@ -50,7 +55,9 @@ func topicCopyCommand() *cobra.Command {
 	o.AddFlags(cmd)
 	o.from.addFlags(cmd)
 	o.to.addFlags(cmd)
+	o.bucket.AddBucketFlags(cmd)
 	flags := cmd.Flags()
+	flags.Int32SliceVarP(&o.partitions, "partitions", "p", nil, "copy only these partitions")
 	flags.StringArrayVar(&o.from.files, "from-file", nil, "import this file, in place of SOURCE; -: standard input")
 	flags.StringArrayVar(&o.to.files, "to-file", nil,
 		"export into this new file, in place of TARGET; -: standard output")
@@ -75,7 +82,15 @@ func (o *copyOptions) checkArgs(cmd *cobra.Command, names []string) error {
 }
 
 func (o *copyOptions) checkFlags(cmd *cobra.Command) error {
+	if err := o.bucket.CheckBucketFlags(cmd, "from-brokers", "from-config", "from-opt", "from-file"); err != nil {
+		return err
+	}
+	o.from.isBucket = o.bucket.Bucket != ""
+
 	switch {
+	case o.from.isBucket && !o.to.isUsualCluster() && o.HasFlags():
+		return errors.New("--brokers, -X, --profile and --command-config would have no effect, since --bucket is the " +
+			"source and --to-* names the target: remove them")
 	case o.to.isFile() && o.appends:
 		return errors.New("--append is for a topic: export what is new into another file, with --start-offsets")
 	case o.from.isFile() && cmd.Flags().Changed("start-offsets"):
@@ -101,6 +116,12 @@ func (o *copyOptions) run(cmd *cobra.Command, names []string) error {
 		return err
 	}
 
+	wanted := connect.Selection{Topics: func(name string) bool { return name == names[0] }, Partitions: o.partitions,
+		Purpose: connect.ForCommittedRecords}
+	return o.bucket.WithBucket(cmd, wanted, func() error { return o.connectAndCopy(cmd, names, starts) })
+}
+
+func (o *copyOptions) connectAndCopy(cmd *cobra.Command, names []string, starts topiccopy.StartOffsets) error {
 	defer o.from.close()
 	defer o.to.close()
 	if err := o.connect(cmd); err != nil {
@@ -112,7 +133,7 @@ func (o *copyOptions) run(cmd *cobra.Command, names []string) error {
 	results, err := o.copy(cmd, topiccopy.Options{
 		Source: topiccopy.Topic{Client: o.from.client, Name: names[0]},
 		Target: topiccopy.Topic{Client: o.to.client, Name: names[len(names)-1]},
-		Append: o.appends, StartOffsets: starts, Progress: progress.Add,
+		Append: o.appends, StartOffsets: starts, Partitions: o.partitions, Progress: progress.Add,
 		Note: func(text string) { cmd.PrintErrln("note:", textfmt.Printable(text)) },
 	})
 	progress.Clear()
@@ -131,6 +152,8 @@ func (o *copyOptions) connect(cmd *cobra.Command) (err error) {
 	for _, side := range []*copySide{&o.from, &o.to} {
 		switch {
 		case side.isFile():
+		case side.isBucket:
+			side.client, err = o.bucket.Open(cmd.Context())
 		case !side.isUsualCluster():
 			err = side.connect(cmd)
 		case o.from.client != nil && o.from.isUsualCluster():
@@ -188,7 +211,16 @@ func (o *copyOptions) adviseStartOffsets(refusal *topiccopy.DoublingError, names
 	}
 	return fmt.Errorf("%w. To append only the later ones, run: varve topic copy %s %s%s%s%s --append "+
 		"--start-offsets %s", refusal, textfmt.ShellWord(names[0]), textfmt.ShellWord(names[1]), o.FlagsAgain(),
-		o.from.flagsAgain(), o.to.flagsAgain(), strings.Join(pairs, ","))
+		o.sourceFlagsAgain(), o.to.flagsAgain(), strings.Join(pairs, ","))
+}
+
+// sourceFlagsAgain returns the flags that say what is read, each after a space.
+func (o *copyOptions) sourceFlagsAgain() string {
+	line := o.from.flagsAgain() + o.bucket.FlagsAgain()
+	for _, partition := range o.partitions {
+		line += fmt.Sprintf(" --partitions %d", partition)
+	}
+	return line
 }
 
 func parseStartOffsets(pairs []string) (topiccopy.StartOffsets, error) {

@@ -26,6 +26,7 @@ type copySide struct {
 	settings []string // KEY=VALUE
 	config   string   // path of client.properties
 	files    []string // at most one
+	isBucket bool
 
 	client *kgo.Client
 }
@@ -47,7 +48,7 @@ func (s *copySide) isFile() bool { return len(s.files) > 0 }
 func (s *copySide) isOtherCluster() bool { return s.brokers != "" || s.config != "" }
 
 // isUsualCluster reports whether this side is where the flags of all commands, a profile or the environment say.
-func (s *copySide) isUsualCluster() bool { return !s.isFile() && !s.isOtherCluster() }
+func (s *copySide) isUsualCluster() bool { return !s.isFile() && !s.isBucket && !s.isOtherCluster() }
 
 func (s *copySide) check(cmd *cobra.Command) error {
 	// A flag may be empty because a shell variable is not set.

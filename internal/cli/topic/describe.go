@@ -71,11 +71,16 @@ func topicDescribeCommand() *cobra.Command {
 		Example: `  varve topic describe orders
   varve topic describe orders -p
   varve topic describe -r 'orders.*' -s
-  varve topic describe orders --format json`,
+  varve topic describe orders --format json
+  varve topic describe orders --bucket s3://acme-varve/prod`,
 		Aliases: []string{"info"},
 		Args:    cobra.MinimumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return a.Ask(cmd, func(ctx context.Context, admin *kadm.Client) error {
+			isWanted, err := selected.matcher(args)
+			if err != nil {
+				return err
+			}
+			return a.AskOrRead(cmd, connect.Selection{Topics: isWanted}, func(ctx context.Context, admin *kadm.Client) error {
 				names, err := selected.names(ctx, admin, args)
 				if err != nil {
 					return err
@@ -94,6 +99,9 @@ func topicDescribeCommand() *cobra.Command {
 						failed++
 						report.Summary.Error = kafkaops.Reason(err)
 					}
+					if a.Bucket != "" {
+						report.forgetBrokers()
+					}
 					reports = append(reports, report)
 					tables = append(tables, report.tables(sections)...)
 				}
@@ -106,6 +114,7 @@ func topicDescribeCommand() *cobra.Command {
 	}
 
 	a.AddFlags(cmd)
+	a.AddBucketFlags(cmd)
 	selected.addFlag(cmd)
 	cmd.Flags().BoolVarP(&sections.summary, "print-summary", "s", false, "print the summary")
 	cmd.Flags().BoolVarP(&sections.partitions, "print-partitions", "p", false, "print the partitions")
@@ -155,6 +164,14 @@ func describeTopic(ctx context.Context, client *kgo.Client, name string) (*Topic
 
 	report.Configs, err = describeSettings(ctx, admin, name)
 	return report, err
+}
+
+// forgetBrokers takes out the stand-ins with which a bucket plays a cluster.
+func (r *TopicReport) forgetBrokers() {
+	for i := range r.Partitions {
+		p := &r.Partitions[i]
+		p.Leader, p.Replicas, p.ISR = kafkaops.Unknown, []int32{}, []int32{}
+	}
 }
 
 // describeSettings returns the settings of a topic, by name.

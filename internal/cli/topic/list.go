@@ -38,14 +38,19 @@ func topicListCommand() *cobra.Command {
 		Short: "List topics",
 		Long:  "List all topics, or those whose whole name matches one of the regular expressions.",
 		Example: `  varve topic list
-  varve topic list 'orders.*' --format json`,
+  varve topic list 'orders.*' --format json
+  varve topic list --bucket s3://acme-varve/prod`,
 		Aliases: []string{"ls"},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			isWanted, err := matchNames(args)
 			if err != nil {
 				return err
 			}
-			return a.Ask(cmd, func(ctx context.Context, admin *kadm.Client) error {
+			var wanted connect.Selection
+			if detailed {
+				wanted.Topics = isWanted
+			}
+			return a.AskOrRead(cmd, wanted, func(ctx context.Context, admin *kadm.Client) error {
 				topics, err := admin.ListTopicsWithInternal(ctx)
 				if err != nil {
 					return err
@@ -53,12 +58,13 @@ func topicListCommand() *cobra.Command {
 				maps.DeleteFunc(topics, func(name string, t kadm.TopicDetail) bool {
 					return t.IsInternal && !internal || !isWanted(name)
 				})
-				listed, tables := List(ctx, a.Client, topics, detailed)
+				listed, tables := list(ctx, a.Client, topics, detailed, a.Bucket == "")
 				return a.Print(cmd.OutOrStdout(), listed, tables...)
 			})
 		},
 	}
 	a.AddFlags(cmd)
+	a.AddBucketFlags(cmd)
 	cmd.Flags().BoolVarP(&internal, "internal", "i", false, "list internal topics, too")
 	cmd.Flags().BoolVarP(&detailed, "detailed", "d", false, "add bytes on disk and in the bucket, and the partitions")
 
@@ -71,6 +77,12 @@ func topicListCommand() *cobra.Command {
 // List returns topics by name, for JSON and as one or two tables. detailed adds sizes and partitions.
 func List(ctx context.Context, client *kgo.Client, topics kadm.TopicDetails,
 	detailed bool) ([]ListedTopic, []*textfmt.Table) {
+	return list(ctx, client, topics, detailed, true)
+}
+
+// list is List. Without hasBrokers, no partition has a leader or replicas.
+func list(ctx context.Context, client *kgo.Client, topics kadm.TopicDetails,
+	detailed, hasBrokers bool) ([]ListedTopic, []*textfmt.Table) {
 	t := &textfmt.Table{Header: []string{"NAME", "PARTITIONS", "REPLICAS", "INTERNAL", "ID"},
 		Wide: []string{"INTERNAL", "ID"}}
 	tables := []*textfmt.Table{t}
@@ -79,6 +91,9 @@ func List(ctx context.Context, client *kgo.Client, topics kadm.TopicDetails,
 	if detailed {
 		partitions := kafkaops.Partitions(topics)
 		sizes = kafkaops.SizesOf(ctx, client, partitions)
+		for i := 0; i < len(partitions) && !hasBrokers; i++ {
+			partitions[i].Leader, partitions[i].Replicas, partitions[i].ISR = kafkaops.Unknown, nil, nil
+		}
 		listed, table := ListPartitions(ctx, client, partitions)
 		for _, p := range listed {
 			details[p.Topic] = append(details[p.Topic], p)

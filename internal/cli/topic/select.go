@@ -35,6 +35,14 @@ func (s *selection) names(ctx context.Context, admin *kadm.Client, args []string
 	return matchTopics(topics, args)
 }
 
+// matcher returns a function that accepts at least the names of the selected topics.
+func (s selection) matcher(args []string) (func(name string) bool, error) {
+	if s.isRegex {
+		return matchNames(args)
+	}
+	return func(name string) bool { return slices.Contains(args, name) }, nil
+}
+
 // matchTopics returns the names of the topics that match one of the patterns, in order.
 func matchTopics(topics kadm.TopicDetails, patterns []string) ([]string, error) {
 	var names []string

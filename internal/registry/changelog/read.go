@@ -2,9 +2,12 @@ package changelog
 
 import (
 	"context"
+	"maps"
+	"slices"
 
 	"varve/internal/registry/catalog"
 	"varve/internal/registry/changelog/logstore"
+	"varve/tiering"
 )
 
 // ReadState returns what Postgres has published, as a State that belongs to the caller. It writes nothing.
@@ -19,4 +22,31 @@ func ReadState(ctx context.Context, store logstore.Store) (*catalog.State, error
 	}
 	v, _ := replay(entries)
 	return v.state, nil
+}
+
+// ReadBucket returns the State of the entries that the bucket has, and keys as in Fetched.Lost. It writes nothing.
+func ReadBucket(ctx context.Context, bucket tiering.Bucket) (_ *catalog.State, lost []string, err error) {
+	listed, err := list(ctx, bucket, position{})
+	if err != nil {
+		return nil, nil, err
+	}
+	positions := slices.SortedFunc(maps.Keys(listed), position.Compare)
+	rows, broken, err := getAll(ctx, bucket, positions)
+	if err != nil {
+		return nil, nil, err
+	}
+	for _, p := range broken {
+		lost = append(lost, keyOf(p))
+	}
+
+	var d decoder
+	entries := make([]entry, len(rows))
+	for i, row := range rows {
+		entries[i], err = d.decode(row)
+		if err != nil {
+			return nil, nil, err
+		}
+	}
+	v, _ := replay(entries)
+	return v.state, append(lost, gaps(positions)...), nil
 }

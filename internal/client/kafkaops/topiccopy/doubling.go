@@ -38,7 +38,7 @@ func (o Options) refuseDoubling(ctx context.Context, copiers []*copier) error {
 	mayHaveMoved := o.Source.Name == o.Target.Name ||
 		o.Source.Client != o.Target.Client && (o.Source.wasMirror(ctx) || o.Target.wasMirror(ctx))
 
-	overlaps := make([]overlap, len(copiers))
+	overlaps := slices.Repeat([]overlap{{start: kafkaops.Unknown}}, int(copiers[len(copiers)-1].partition)+1)
 	err := forEach(copiers, func(c *copier) (err error) {
 		overlaps[c.partition], err = c.findOverlap(ctx, mayHaveMoved)
 		return err

@@ -23,13 +23,18 @@ type Exporter interface {
 }
 
 // Export gives the committed records of a topic to an Exporter, partition by partition. After an error, the file is of
-// no use. What the topic did not give, as behind an open transaction, is in the result.
-func Export(ctx context.Context, topic Topic, starts StartOffsets, to Exporter) ([]Partition, error) {
+// no use. What the topic did not give, as behind an open transaction, is in the result. It takes only some
+// partitions if any are given.
+func Export(ctx context.Context, topic Topic, starts StartOffsets, to Exporter, only ...int32) ([]Partition, error) {
 	from, err := topic.open(ctx)
 	if err != nil {
 		return nil, err
 	}
 	if err := starts.checkPartitions(len(from.partitions)); err != nil {
+		return nil, err
+	}
+	chosen, err := from.choose(only)
+	if err != nil {
 		return nil, err
 	}
 	settings, err := topic.settings(ctx, inherited...)
@@ -40,10 +45,10 @@ func Export(ctx context.Context, topic Topic, starts StartOffsets, to Exporter) 
 		return nil, err
 	}
 
-	results := make([]Partition, len(from.partitions))
-	for i, partition := range from.partitions {
-		results[i].Partition = int32(i)
-		if err := exportPartition(ctx, partition, starts, to, &results[i]); err != nil {
+	results := make([]Partition, len(chosen))
+	for i, partition := range chosen {
+		results[i].Partition = partition
+		if err := exportPartition(ctx, from.partitions[partition], starts, to, &results[i]); err != nil {
 			return nil, err
 		}
 	}

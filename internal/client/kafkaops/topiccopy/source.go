@@ -20,6 +20,22 @@ type source struct {
 	partitions []reader
 }
 
+// choose returns the wanted partitions in order, or all if none is named.
+func (s source) choose(wanted []int32) (chosen []int32, _ error) {
+	for _, partition := range wanted {
+		if partition < 0 || int(partition) >= len(s.partitions) {
+			return nil, fmt.Errorf("--partitions names partition %d, but the source's last one is %d", partition,
+				len(s.partitions)-1)
+		}
+	}
+	for partition := range int32(len(s.partitions)) {
+		if len(wanted) == 0 || slices.Contains(wanted, partition) {
+			chosen = append(chosen, partition)
+		}
+	}
+	return chosen, nil
+}
+
 // A reader reads one partition of a topic or a file.
 type reader interface {
 	LogRange(ctx context.Context, committed bool) (kafkaops.LogRange, error)

@@ -6,10 +6,12 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"varve/internal/base/wait"
 	"varve/internal/client/kafkaops"
 )
 
@@ -88,9 +90,17 @@ func (o Options) createTarget(ctx context.Context, from source) ([]kafkaops.Part
 
 	admin, name := kadm.NewClient(o.Target.Client), o.Target.Name
 	created, err := admin.CreateTopic(ctx, int32(len(from.partitions)), -1, settings, name)
+	if errors.Is(err, kerr.TopicAlreadyExists) && len(o.Partitions) > 0 {
+		return o.awaitTarget(ctx, from)
+	}
 	if err != nil {
 		return nil, fmt.Errorf("creating topic %s: %s", name,
 			kafkaops.Reason(kafkaops.WithMessage(err, created.ErrMessage)))
+	}
+
+	if _, known := wanted[retentionMs]; !known && o.File == nil {
+		o.Note(fmt.Sprintf("the source does not tell its %s: topic %s has that of its own cluster, which may remove "+
+			"old records at once", retentionMs, name))
 	}
 
 	targets := make([]kafkaops.PartitionInfo, len(from.partitions))
@@ -99,6 +109,16 @@ func (o Options) createTarget(ctx context.Context, from source) ([]kafkaops.Part
 			TopicID: [16]byte(created.ID), Leader: kafkaops.Unknown} // a Reader finds the leader
 	}
 	return targets, nil
+}
+
+// awaitTarget returns the partitions of a target that a run for other partitions has just created.
+func (o Options) awaitTarget(ctx context.Context, from source) ([]kafkaops.PartitionInfo, error) {
+	for began := time.Now(); time.Since(began) < coordinatorTimeout && wait.Sleep(ctx, coordinatorPause); {
+		if targets, _, err := o.findTarget(ctx, from); err != nil || targets != nil {
+			return targets, err
+		}
+	}
+	return nil, fmt.Errorf("topic %s exists, but the brokers do not list it: repeat the command", o.Target.Name)
 }
 
 func (o Options) settingsOfNewTarget(ctx context.Context) (map[string]string, error) {

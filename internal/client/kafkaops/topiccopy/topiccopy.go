@@ -33,8 +33,9 @@ type Options struct {
 	File           *Spool // in place of Source
 	Append         bool   // the target may have other records, and other producers
 	StartOffsets   StartOffsets
+	Partitions     []int32           // empty: all. Other runs may copy the others meanwhile
 	Progress       func(records int) // is called concurrently
-	Note           func(text string) // tells what a user may not expect of a File's target
+	Note           func(text string) // tells what a user may not expect of the target
 }
 
 // A Partition is the result of a run in one partition.
@@ -59,6 +60,10 @@ func Run(ctx context.Context, o Options) ([]Partition, error) {
 	if err := o.StartOffsets.checkPartitions(len(from.partitions)); err != nil {
 		return nil, err
 	}
+	chosen, err := from.choose(o.Partitions)
+	if err != nil {
+		return nil, err
+	}
 	targets, isCompacted, err := o.findTarget(ctx, from)
 	if err != nil {
 		return nil, err
@@ -71,9 +76,9 @@ func Run(ctx context.Context, o Options) ([]Partition, error) {
 		saved.last = nil
 	}
 
-	copiers := make([]*copier, len(from.partitions))
-	for i, partition := range from.partitions {
-		copiers[i] = &copier{Options: o, partition: int32(i), from: partition, checkpoints: saved,
+	copiers := make([]*copier, len(chosen))
+	for i, partition := range chosen {
+		copiers[i] = &copier{Options: o, partition: partition, from: from.partitions[partition], checkpoints: saved,
 			next: kafkaops.Unknown, keepsNewer: isCompacted && o.Append && saved.hasRanges && o.File == nil}
 	}
 	if err := forEach(copiers, func(c *copier) error { return c.checkStartOffset(ctx) }); err != nil {
@@ -86,8 +91,8 @@ func Run(ctx context.Context, o Options) ([]Partition, error) {
 			return nil, err
 		}
 	}
-	for i, c := range copiers {
-		c.to = topicReader{&kafkaops.Reader{Client: o.Target.Client, PartitionInfo: targets[i]}}
+	for _, c := range copiers {
+		c.to = topicReader{&kafkaops.Reader{Client: o.Target.Client, PartitionInfo: targets[c.partition]}}
 	}
 	if o.Append && o.File == nil && !isNew {
 		if err := o.refuseDoubling(ctx, copiers); err != nil {
@@ -97,7 +102,7 @@ func Run(ctx context.Context, o Options) ([]Partition, error) {
 
 	results := make([]Partition, len(copiers))
 	return results, forEach(copiers, func(c *copier) error {
-		results[c.partition] = c.result(c.run(ctx))
+		results[slices.Index(chosen, c.partition)] = c.result(c.run(ctx))
 		return nil
 	})
 }

@@ -1,0 +1,261 @@
+// Package offline reads topics from the bucket alone, without brokers or Postgres.
+//
+// A Source plays a broker for clients in this process, so commands have one implementation for both. It serves the
+// offsets that the bucket had when it was opened. If a running cluster replaces an object meanwhile, it reads the
+// metadata again, and goes on at the same offset.
+package offline
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"varve/internal/admin"
+	"varve/internal/admin/restore"
+	"varve/internal/base/textfmt"
+	"varve/internal/base/wait"
+	"varve/internal/bucket/objstore"
+	"varve/internal/config"
+	"varve/metadata"
+)
+
+const (
+	// maxAttempts is in how many states of the metadata a read has to fail before it is given up. The second may have
+	// been read while the cluster was replacing the object.
+	maxAttempts = 3
+	// outagePause comes before the next attempt if the store has not responded.
+	outagePause = time.Second
+)
+
+// Config says what a Source has.
+type Config struct {
+	restore.ViewOptions
+	// Note gets lines for people. It may be called concurrently.
+	Note func(text string)
+}
+
+// A Source is safe for concurrent use.
+type Source struct {
+	cfg      Config
+	image    *metadata.Image
+	settings *config.Broker                   // as far as the bucket tells them
+	logs     map[metadata.TopicPartition]*log // as they were at first
+	damaged  []string                         // tail objects
+
+	ctx     context.Context
+	cancel  context.CancelFunc
+	serving sync.WaitGroup
+
+	reloading sync.Mutex
+	swapping  sync.RWMutex // is held for reading while current is used
+	current   *state
+
+	mu struct {
+		sync.Mutex
+		attempts map[metadata.TopicPartition]*attempt
+	}
+}
+
+// An attempt is the latest read of a partition that has failed.
+type attempt struct {
+	offset int64
+	in     *state
+	count  int
+	final  error // nil: it is tried again
+}
+
+// Open reads the metadata, and notes how old it is. ctx also bounds the Source, which the caller closes.
+func Open(ctx context.Context, cfg Config) (*Source, error) {
+	first, err := load(ctx, cfg.ViewOptions)
+	if err != nil {
+		return nil, err
+	}
+	v := first.view
+	s := &Source{cfg: cfg, image: v.Image, logs: first.logs, damaged: v.DamagedTails, current: first}
+	s.ctx, s.cancel = context.WithCancel(ctx)
+	s.mu.attempts = map[metadata.TopicPartition]*attempt{}
+	if s.settings, err = knownSettings(v.Image); err != nil {
+		s.Close()
+		return nil, err
+	}
+
+	age := "the bucket's metadata is of " + withAge(v.BackupAt)
+	if v.ShippedAt.After(v.BackupAt) {
+		age += ", with tail objects up to " + withAge(v.ShippedAt)
+	}
+	cfg.Note(age)
+	for _, half := range v.Halves {
+		if l := s.logs[half.TopicPartition]; l != nil && half.EndOffset > l.end {
+			cfg.Note(fmt.Sprintf("%s ends at offset %d: the upload of offsets %s is under way, or has lost an object",
+				s.label(half.TopicPartition), l.end, textfmt.OffsetRange(half.BaseOffset, half.EndOffset)))
+		}
+	}
+	return s, nil
+}
+
+func withAge(at time.Time) string {
+	return fmt.Sprintf("%s (%v ago)", textfmt.UTC(at), max(time.Since(at), 0).Round(time.Second))
+}
+
+// Close comes after the clients are closed.
+func (s *Source) Close() {
+	s.cancel()
+	s.serving.Wait()
+	s.current.close()
+}
+
+func (s *Source) label(tp metadata.TopicPartition) string {
+	return fmt.Sprintf("%s-%d", s.image.Topics[tp.TopicID].Name, tp.Partition)
+}
+
+// inOrder returns the keys of a map by topic and partition.
+func inOrder[T any](im *metadata.Image, m map[metadata.TopicPartition]T) (all []metadata.TopicPartition) {
+	for _, t := range metadata.TopicsByName(im.Topics) {
+		for _, p := range t.Partitions {
+			if _, ok := m[p.TopicPartition]; ok {
+				all = append(all, p.TopicPartition)
+			}
+		}
+	}
+	return all
+}
+
+// CheckTiered returns an error if the settings of a chosen topic keep its records from the bucket. Of one that had
+// other settings before, it notes that.
+func (s *Source) CheckTiered() error {
+	hasRecords := map[string]bool{}
+	for tp, l := range s.logs {
+		if t := s.image.Topics[tp.TopicID]; !s.isTiered(t) {
+			hasRecords[t.Name] = hasRecords[t.Name] || l.hasSegments
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(hasRecords)) {
+		if !hasRecords[name] {
+			return fmt.Errorf("the settings of topic %s keep its records from the bucket: read it through brokers", name)
+		}
+		s.cfg.Note(fmt.Sprintf("topic %s is not uploaded any more: only brokers have its later records", name))
+	}
+	return nil
+}
+
+func (s *Source) isTiered(t *metadata.Topic) bool {
+	settings := s.settings.Topic(t.Configs)
+	return settings.InBucket() && !settings.RemoteCopyDisabled && !t.IsInternal()
+}
+
+// Gaps returns an error that names the offsets which the bucket is known to lack in the chosen partitions, or nil.
+func (s *Source) Gaps() error {
+	var gaps []error
+	for _, tp := range inOrder(s.image, s.logs) {
+		for _, gap := range slices.Concat(s.logs[tp].holes, s.logs[tp].missing) {
+			gaps = append(gaps, fmt.Errorf("%s: %w", s.label(tp), gap))
+		}
+	}
+	return errors.Join(append(gaps, s.Doubts())...)
+}
+
+// Doubts returns an error if the chosen partitions may have later records than a Source knows of.
+func (s *Source) Doubts() error {
+	if len(s.damaged) == 0 || len(s.logs) == 0 {
+		return nil
+	}
+	return fmt.Errorf("the last records of any partition may be missing, because tail objects are damaged or "+
+		"archived: %s", textfmt.SomeNames(s.damaged))
+}
+
+// Failures returns why reads have been given up, or nil. Clients have only got an error code.
+func (s *Source) Failures() error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	var all []error
+	for _, tp := range inOrder(s.image, s.mu.attempts) {
+		all = append(all, s.mu.attempts[tp].final)
+	}
+	return errors.Join(all...)
+}
+
+// read calls do with the current state, and with a later one if it fails. do reads tp from offset on. An error is
+// final.
+func (s *Source) read(tp metadata.TopicPartition, offset int64, do func(*state) error) error {
+	for {
+		s.swapping.RLock()
+		used := s.current
+		err := do(used)
+		s.swapping.RUnlock()
+		if err == nil {
+			return nil
+		}
+
+		if s.noteFailure(tp, offset, used) >= maxAttempts || errors.Is(err, errRemoved) {
+			return s.giveUp(tp, err)
+		}
+		if errors.Is(err, objstore.ErrUnavailable) {
+			wait.Sleep(s.ctx, outagePause)
+		}
+		if failed := s.reload(used); failed != nil {
+			return s.giveUp(tp, fmt.Errorf("%w; reading the metadata again: %w", err, failed))
+		}
+	}
+}
+
+// noteFailure returns in how many states a read has failed. Its failures may come in different requests, since the
+// first request only begins to load an object.
+func (s *Source) noteFailure(tp metadata.TopicPartition, offset int64, in *state) int {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	a := s.mu.attempts[tp]
+	if a == nil {
+		a = &attempt{}
+		s.mu.attempts[tp] = a
+	}
+	if a.offset != offset {
+		a.offset, a.in, a.count = offset, nil, 0
+	}
+	if a.in != in {
+		a.in = in
+		a.count++
+	}
+	return a.count
+}
+
+// giveUp follows noteFailure.
+func (s *Source) giveUp(tp metadata.TopicPartition, err error) error {
+	err = fmt.Errorf("%s: %w", s.label(tp), err)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.ctx.Err() == nil {
+		s.mu.attempts[tp].final = err
+	}
+	return err
+}
+
+// reload replaces a state, unless another read has done so.
+func (s *Source) reload(outdated *state) error {
+	s.reloading.Lock()
+	defer s.reloading.Unlock()
+	if s.current != outdated {
+		return nil
+	}
+	next, err := load(s.ctx, s.cfg.ViewOptions)
+	if err != nil {
+		return err
+	}
+
+	s.swapping.Lock()
+	s.current = next
+	s.swapping.Unlock()
+	outdated.close()
+	return nil
+}
+
+// Candidates is admin.Service.Candidates.
+func (s *Source) Candidates(ctx context.Context, req admin.CandidatesRequest) (*admin.CandidatesPage, error) {
+	s.swapping.RLock()
+	defer s.swapping.RUnlock()
+	v := s.current.view
+	return admin.CandidatesInBucket(ctx, req, v.Image.ByName[req.Topic], v.Bucket, v.Store.IndexedSegments)
+}

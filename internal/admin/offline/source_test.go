@@ -1,0 +1,130 @@
+package offline_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"net"
+	"os"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"varve/internal/admin/offline"
+	"varve/internal/admin/restore"
+	"varve/internal/bucket/buckets"
+	"varve/internal/bucket/objstore"
+	"varve/internal/bucket/segmentpage"
+	"varve/internal/test/testcli"
+)
+
+// A readOnlyStore fails the test at any write.
+type readOnlyStore struct {
+	objstore.Bucket
+	t     *testing.T
+	loads atomic.Int32 // of the metadata
+}
+
+func (s *readOnlyStore) Put(_ context.Context, key string, _ io.ReaderAt, _ objstore.PutOptions) error {
+	s.t.Errorf("%s is written", key)
+	return errors.New("access denied")
+}
+
+func (s *readOnlyStore) Delete(_ context.Context, keys []string) error {
+	s.t.Errorf("%v are deleted", keys)
+	return errors.New("access denied")
+}
+
+func (s *readOnlyStore) List(ctx context.Context, prefix, after string, f func(objstore.ObjectInfo) bool) error {
+	if prefix == "backup/" {
+		s.loads.Add(1)
+	}
+	return s.Bucket.List(ctx, prefix, after, f)
+}
+
+// open returns a Source of all topics.
+func (c *cluster) open() (*offline.Source, *readOnlyStore) {
+	c.t.Helper()
+	b, err := buckets.OpenExisting(c.t.Context(), c.BucketURL())
+	testcli.Check(c.t, err)
+	store := &readOnlyStore{Bucket: b, t: c.t}
+	source, err := offline.Open(c.t.Context(), offline.Config{Note: func(string) {},
+		ViewOptions: restore.ViewOptions{Bucket: store, Topics: func(string) bool { return true }, Committed: true,
+			ScratchDir: c.t.TempDir(), Log: slog.New(slog.DiscardHandler)}})
+	testcli.Check(c.t, err)
+	c.t.Cleanup(source.Close)
+	return source, store
+}
+
+// consume returns the values of partition 0, up to the one that is last, or to an error.
+func consume(t *testing.T, source *offline.Source, last string) (values []string, _ error) {
+	t.Helper()
+	client, err := kgo.NewClient(kgo.SeedBrokers(offline.Host), kgo.FetchIsolationLevel(kgo.ReadCommitted()),
+		kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{"orders": {0: kgo.NewOffset().At(0)}}),
+		kgo.Dialer(func(context.Context, string, string) (net.Conn, error) {
+			near, far := net.Pipe()
+			source.Serve(far)
+			return near, nil
+		}))
+	testcli.Check(t, err)
+	defer client.Close()
+
+	for !slices.Contains(values, last) {
+		fetched := client.PollFetches(t.Context())
+		if fetched.Err() != nil {
+			return values, errors.Join(fetched.Err(), source.Failures())
+		}
+		fetched.EachRecord(func(r *kgo.Record) { values = append(values, string(r.Value)) })
+	}
+	return values, nil
+}
+
+func TestAReadGoesOnWhenObjectsAreReplaced(t *testing.T) {
+	t.Parallel()
+	c := start(t)
+	var want []string
+	for i := range segmentpage.RecentRows + 4 { // the first ones are in a page
+		want = append(want, fmt.Sprint(i))
+		c.write(0, fmt.Sprint(i))
+		if i == 2 {
+			c.write(0, "secret")
+		}
+		c.upload()
+	}
+	c.backUp()
+	c.write(0, "tail")
+	c.ship(0, c.ends[0]-1)
+
+	source, store := c.open()
+	c.erase("secret")
+	got, err := consume(t, source, "tail")
+	if err != nil || !slices.Equal(got, append(want, "tail")) {
+		t.Errorf("got %v, %v", got, err)
+	}
+	if n := store.loads.Load(); n != 2 {
+		t.Errorf("the metadata was read %d times, want 2", n)
+	}
+}
+
+func TestRecordsThatAreRemovedDuringAReadAreNotSkipped(t *testing.T) {
+	t.Parallel()
+	c := start(t)
+	for _, value := range []string{"a", "b"} {
+		c.write(0, value)
+		c.upload()
+	}
+	source, _ := c.open()
+
+	c.ask("topic trim-prefix orders -p 0 --offset 1")
+	c.backUp()
+	testcli.Check(t, os.Remove(c.object(0, "log")))
+	got, err := consume(t, source, "b")
+	if err == nil || !strings.Contains(err.Error(), "orders-0: offsets 0 to 0 were not read") {
+		t.Errorf("got %v, %v", got, err)
+	}
+}
