@@ -174,7 +174,16 @@ func (c *cluster) offset(name string, i int, timestamp int64) (offset int64) {
 }
 
 // read reads a partition from its start. franz-go leaves out what is aborted.
-func (c *cluster) read(leader int32, name string, i int) (r reading, err error) {
+func (c *cluster) read(leader int32, name string, i int) (reading, error) {
+	return c.readAt(leader, name, i, true)
+}
+
+// readAt is read at either isolation level. Without onlyCommitted, all offsets count as stable.
+func (c *cluster) readAt(leader int32, name string, i int, onlyCommitted bool) (r reading, err error) {
+	level, isolation := int8(0), kgo.ReadUncommitted()
+	if onlyCommitted {
+		level, isolation = 1, kgo.ReadCommitted()
+	}
 	if _, err := c.listOffset(leader, name, i, latest); err != nil {
 		return r, err // a new leader does not know its end yet
 	}
@@ -184,7 +193,7 @@ func (c *cluster) read(leader int32, name string, i int) (r reading, err error) 
 
 	for offset, wait := r.start, int32(0); ; {
 		req := kmsg.NewPtrFetchRequest()
-		req.IsolationLevel, req.MinBytes, req.MaxWaitMillis = 1, 1, wait
+		req.IsolationLevel, req.MinBytes, req.MaxWaitMillis = level, 1, wait
 		part := kmsg.NewFetchRequestTopicPartition()
 		part.Partition, part.FetchOffset, part.PartitionMaxBytes = int32(i), offset, 1<<20
 		req.Topics = []kmsg.FetchRequestTopic{{Topic: name, Partitions: []kmsg.FetchRequestTopicPartition{part}}}
@@ -194,11 +203,14 @@ func (c *cluster) read(leader int32, name string, i int) (r reading, err error) 
 		}
 
 		got, next := kgo.ProcessFetchPartition(kgo.ProcessFetchPartitionOpts{Offset: offset, Topic: name,
-			Partition: int32(i), IsolationLevel: kgo.ReadCommitted()}, &resp.Topics[0].Partitions[0], nil, nil)
+			Partition: int32(i), IsolationLevel: isolation}, &resp.Topics[0].Partitions[0], nil, nil)
 		if got.Err != nil {
 			return r, fmt.Errorf("at offset %d: %w", offset, got.Err)
 		}
 		r.stable, r.end = got.LastStableOffset, got.HighWatermark
+		if !onlyCommitted {
+			r.stable = r.end
+		}
 		for _, x := range got.Records {
 			r.records = append(r.records, record{x.Offset, string(x.Key), string(x.Value)})
 		}

@@ -4,6 +4,7 @@
 //
 //	model_test.go     what clients must see; it knows nothing of how Varve works
 //	check_test.go     reads the cluster, and holds it against the model
+//	bucket_test.go    holds the bucket alone against a consumer
 //	op_*_test.go      the operations. A new one is a call of register, in a file of its own
 //	sequence_test.go  draws and plays sequences
 //	shrink_test.go    makes one that fails shorter

@@ -311,6 +311,9 @@ func (w *world) finish() {
 	w.tablesPaused = 0
 	w.start()
 	w.check()
+	if len(w.openTransactions()) > 0 {
+		w.checkBucketAlone(func(t *topic) bool { return !t.thinned }) // their uploads wait for the transactions
+	}
 	for _, p := range w.transactional {
 		if p.txn != nil {
 			w.end(p, committed, false)
@@ -326,6 +329,7 @@ func (w *world) finish() {
 	}
 	w.drainQueues()
 	w.verify().expect(true, "tier verify of a sound bucket")
+	w.checkBucketAlone(func(*topic) bool { return true })
 	w.checkTailsGo()
 }
 
