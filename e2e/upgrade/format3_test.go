@@ -40,6 +40,7 @@ func TestFormat3(t *testing.T) {
 		released := f.program
 		f.enable()
 		f.use("released")
+		f.checkBucketAlone()
 
 		f.KillAll(t)
 		f.restartUpgraded()

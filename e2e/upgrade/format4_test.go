@@ -35,6 +35,7 @@ func TestFormat4InPlace(t *testing.T) {
 	t.Parallel()
 	eachReleaseFrom(t, feature.Takeover, func(t *testing.T, r release) {
 		f := deployFormat4(t, r)
+		f.checkBucketAlone()
 		f.KillAll(t)
 		f.restartUpgraded()
 		f.checkStored("upgraded after a crash")

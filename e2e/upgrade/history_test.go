@@ -27,6 +27,9 @@ func TestHistoryInPlace(t *testing.T) {
 		} else {
 			d.writeHistory("late")
 		}
+		if r.level > feature.Initial { // it writes no backups
+			d.checkBucketAlone()
+		}
 		d.upgrade()
 
 		d.checkLevelWaits(r, false)
