@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/klauspost/compress/zstd"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -52,8 +53,9 @@ func TestCommandsPrintWhatBrokersServe(t *testing.T) {
 	c.ship(1, 0)
 
 	want := map[string]string{}
-	for _, line := range []string{"topic list", "topic consume orders -p 0 -o :end", "topic consume orders -p 1 -o :end",
-		"topic consume orders -p 0 -o 1:3", "topic consume orders -p 0 -o @-1h:end", "topic consume orders -k c -o :end",
+	for _, line := range []string{"topic list", "topic consume orders -p 0 -o :end",
+		"topic consume orders -p 1 -o :end", "topic consume orders -p 0 -o 1:3",
+		"topic consume orders -p 0 -o @-1h:end", "topic consume orders -k c -o :end",
 		"topic consume orders -k d --last", "topic consume -r ord.* -p 0 -o -1:end"} {
 		want[line] = c.ask(line)
 	}
@@ -241,6 +243,11 @@ func TestRefusals(t *testing.T) {
 
 	b, err := buckets.Open(t.Context(), c.BucketURL())
 	testcli.Check(t, err)
+	packer, err := zstd.NewWriter(nil)
+	testcli.Check(t, err)
+	testcli.Check(t, os.WriteFile(filepath.Join(c.BucketDir(), "backup", "29990101T000000.000Z-newer.json.zst"),
+		packer.EncodeAll([]byte(`{"Format": 2}`), nil), 0o600))
+	c.refuse("topic list", "a later version of Varve has written it")
 	testcli.Check(t, os.RemoveAll(filepath.Join(c.BucketDir(), "backup")))
 	c.refuse("topic list", "has no backup of the metadata")
 	testcli.Check(t, objstore.SetMark(t.Context(), b, objstore.Owner{}, objstore.MovedAway))

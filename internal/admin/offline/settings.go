@@ -24,7 +24,8 @@ func knownSettings(im *metadata.Image) (*config.Broker, error) {
 func (s *Source) describeConfigs(req *kmsg.DescribeConfigsRequest) *kmsg.DescribeConfigsResponse {
 	resp := kmsg.NewPtrDescribeConfigsResponse()
 	for _, wanted := range req.Resources {
-		out := kmsg.DescribeConfigsResponseResource{ResourceType: wanted.ResourceType, ResourceName: wanted.ResourceName}
+		out := kmsg.DescribeConfigsResponseResource{ResourceType: wanted.ResourceType,
+			ResourceName: wanted.ResourceName}
 		switch t := s.topic(wanted.ResourceName); {
 		case wanted.ResourceType != kmsg.ConfigResourceTypeTopic:
 			out.ErrorCode = kerr.InvalidRequest.Code

@@ -135,7 +135,8 @@ func (s *Source) CheckTiered() error {
 	}
 	for _, name := range slices.Sorted(maps.Keys(hasRecords)) {
 		if !hasRecords[name] {
-			return fmt.Errorf("the settings of topic %s keep its records from the bucket: read it through brokers", name)
+			return fmt.Errorf("the settings of topic %s keep its records from the bucket: read it through brokers",
+				name)
 		}
 		s.cfg.Note(fmt.Sprintf("topic %s is not uploaded any more: only brokers have its later records", name))
 	}

@@ -96,11 +96,10 @@ func (o ViewOptions) read(ctx context.Context, c *backup.Checkpoint) (*View, err
 	if err != nil {
 		return nil, err
 	}
-	b := viewBuilder{ViewOptions: o, restore: restore,
+	b := viewBuilder{ViewOptions: o, restore: restore, checkpoint: c,
 		view: &View{Store: store, Bucket: overlay.New(o.Bucket, o.ScratchDir), BackupAt: c.TakenAt}}
-	for _, step := range []func(context.Context) error{
-		func(ctx context.Context) error { return b.readTails(ctx, c) }, b.reconcile, b.replay, b.followRemovals, b.finish,
-	} {
+	steps := []func(context.Context) error{b.readTails, b.reconcile, b.replay, b.followRemovals, b.finish}
+	for _, step := range steps {
 		if err := step(ctx); err != nil {
 			b.view.Close()
 			return nil, err
@@ -112,8 +111,9 @@ func (o ViewOptions) read(ctx context.Context, c *backup.Checkpoint) (*View, err
 // A viewBuilder has what the steps of ReadView share.
 type viewBuilder struct {
 	ViewOptions
-	restore Options
-	view    *View
+	restore    Options
+	checkpoint *backup.Checkpoint
+	view       *View
 
 	shipped     *tails                  // set by readTails
 	before      *metadata.Image         // set by readTails: with the topics of the tails, but not of later uploads
@@ -122,10 +122,10 @@ type viewBuilder struct {
 }
 
 // readTails comes before segments are listed: a tail object goes only when segments have its records.
-func (b *viewBuilder) readTails(ctx context.Context, c *backup.Checkpoint) (err error) {
+func (b *viewBuilder) readTails(ctx context.Context) (err error) {
 	report := newReport(io.Discard)
-	report.checkpoint = c
-	report.MetadataOf = c.TakenAt
+	report.checkpoint = b.checkpoint
+	report.MetadataOf = b.checkpoint.TakenAt
 	if b.shipped, err = b.restore.readTails(ctx, b.view.Store, report); err != nil {
 		return err
 	}

@@ -199,7 +199,7 @@ func (c *ConsumeOptions) endWithBucket() error {
 	}
 	c.Wanted.To = kafkaops.Bound{Anchor: kafkaops.AtEnd}
 	if !c.last && c.Num == 0 {
-		fmt.Fprintln(c.decoding.notes, "note: with --bucket the command stops at the bucket's end, as with --offset :end")
+		fmt.Fprintln(c.decoding.notes, "note: the command stops at the bucket's end, as with --offset :end")
 	}
 	return nil
 }

@@ -80,7 +80,8 @@ func topicDescribeCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return a.AskOrRead(cmd, connect.Selection{Topics: isWanted}, func(ctx context.Context, admin *kadm.Client) error {
+			wanted := connect.Selection{Topics: isWanted}
+			return a.AskOrRead(cmd, wanted, func(ctx context.Context, admin *kadm.Client) error {
 				names, err := selected.names(ctx, admin, args)
 				if err != nil {
 					return err

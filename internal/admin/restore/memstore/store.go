@@ -65,7 +65,8 @@ func Load(ctx context.Context, bucket tiering.Bucket, c *backup.Checkpoint, spac
 		}
 	}
 	for _, t := range s.topics {
-		slices.SortFunc(t.Partitions, func(a, b *metadata.Partition) int { return cmp.Compare(a.Partition, b.Partition) })
+		slices.SortFunc(t.Partitions,
+			func(a, b *metadata.Partition) int { return cmp.Compare(a.Partition, b.Partition) })
 	}
 	return s, nil
 }
