@@ -188,7 +188,7 @@ func (p *page) renderAged() (string, error) {
 	for _, figure := range r.measure.operation.shown {
 		young, old := r.series("varve", "young: "+figure), r.series("varve", "aged: "+figure)
 		rows = append(rows, fmt.Sprintf("| %s | %s | %s | %s |", figure, young, old,
-			comparison{Varve: old, Other: young}.Ratio()))
+			comparison{varve: old, other: young}.ratio()))
 	}
 	var b strings.Builder
 	err := template.Must(template.New("").Parse(agedText)).Execute(&b, map[string]any{"Run": p.facts, "Rows": rows,

@@ -76,8 +76,8 @@ func (n *node) config() string { return filepath.Join(n.dir, "varve.yaml") }
 // logDir is the log directory of a Varve node.
 func (n *node) logDir() string { return filepath.Join(n.dir, "log") }
 
-// startKafkaCluster runs three nodes that are broker and controller at once.
-func startKafkaCluster(script, dir string, configs map[string]*string) (*cluster, error) {
+// startKafkaCluster runs three nodes that are broker and controller at once. Their script gets args.
+func startKafkaCluster(script, dir string, configs map[string]*string, args ...string) (*cluster, error) {
 	// Each node has two ports: the first for clients, and the next for its controller.
 	firstPort, release, err := testcluster.ReservePorts(2 * clusterSize)
 	if err != nil {
@@ -103,10 +103,11 @@ func startKafkaCluster(script, dir string, configs map[string]*string) (*cluster
 			return nil, errors.Join(err, release())
 		}
 		n.start = func() (*broker, error) {
-			b, err := startKafka(script, n.dir, "--port", fmt.Sprint(port), "--node-id", fmt.Sprint(i+1),
+			own := []string{"--port", fmt.Sprint(port), "--node-id", fmt.Sprint(i + 1),
 				"--voters", strings.Join(voters, ","), "transaction.state.log.replication.factor=3",
 				"transaction.state.log.min.isr=2", "offsets.topic.replication.factor=3",
-				"share.coordinator.state.topic.replication.factor=3", "share.coordinator.state.topic.min.isr=2")
+				"share.coordinator.state.topic.replication.factor=3", "share.coordinator.state.topic.min.isr=2"}
+			b, err := startKafka(script, n.dir, append(own, args...)...)
 			if err != nil { // the process may run although it does not answer
 				_ = exec.Command(script, "kill", "--dir", n.dir).Run()
 			}

@@ -11,12 +11,20 @@ type clusterRun struct {
 	opt    clusterOptions
 }
 
+const rf3Partitions = 8
+
+// replicated makes the topic of a run, and returns who leads what.
+func (r *clusterRun) replicated() ([]target, error) {
+	if err := r.createReplicated("bench", rf3Partitions, nil); err != nil {
+		return nil, err
+	}
+	return r.led("bench")
+}
+
 // clustered are the measures of three brokers on this machine.
 func clustered() []measure {
 	all := []string{"varve", "varve-async", "kafka", "kafka-syncing"}
 	return []measure{
-		{name: "rf3", systems: all, about: "the load of large with three replicas",
-			load: &load{on: threeBrokers, cold: 3, bulk: true, turn: bulkTurn(rf3Partitions, bigBatch, recordSize)}},
 		{name: "transactions-rf3", systems: []string{"varve", "kafka", "kafka-syncing"},
 			about: "transactions as above, " +
 				"with three replicas and min.insync.replicas=2; and the time until 10,000 new transactional ids have " +

@@ -31,10 +31,9 @@ const (
 	allocationsEach = "allocations per request"
 	segmentShare    = "bytes of segment objects per byte"
 	tailShare       = "bytes of tail objects per byte"
-	othersCPU       = "% of a core for the waiting brokers"
 )
 
-// A contender is the broker of one binary of -compare, with its topic.
+// A contender is the brokers of one binary of -compare, with their topic.
 type contender struct {
 	*tieredTopic
 	syscalls []*os.File // nil: only reads and writes are counted
@@ -90,7 +89,7 @@ func (o options) compareOn(base string, m measure, binaries []string) ([][]figur
 	var order []int
 	for i, binary := range binaries {
 		s := &sustainedRun{options: o, load: m.sustained, logs: filepath.Join(base, fmt.Sprint(m.name, "-", i)),
-			buckets: filepath.Join(bucketsOf(base), fmt.Sprint(i)), brokers: map[string]*broker{}, quick: true}
+			buckets: filepath.Join(bucketsOf(base), fmt.Sprint(i)), brokers: map[string]*deployment{}, quick: true}
 		s.varve = binary
 		defer s.kill()
 		starts.Go(func() (err error) {
@@ -106,10 +105,9 @@ func (o options) compareOn(base string, m measure, binaries []string) ([][]figur
 	for i := range all {
 		c := &all[i]
 		for _, other := range slices.Delete(slices.Clone(all), i, i+1) {
-			c.others = append(c.others, other.pid)
+			c.others = append(c.others, other.pids()...)
 		}
-		var err error
-		if c.syscalls, err = openSyscallCounters(c.pid); err != nil {
+		if err := c.countSyscalls(); err != nil {
 			fmt.Println("of the system calls, only reads and writes are counted:", err)
 		}
 		defer closeFiles(c.syscalls)
@@ -141,6 +139,20 @@ func (o options) compareOn(base string, m measure, binaries []string) ([][]figur
 		slices.Reverse(order)
 	}
 	return turns, nil
+}
+
+// countSyscalls opens c.syscalls, for all brokers or for none.
+func (c *contender) countSyscalls() error {
+	for _, pid := range c.pids() {
+		counters, err := openSyscallCounters(pid)
+		if err != nil {
+			closeFiles(c.syscalls)
+			c.syscalls = nil
+			return err
+		}
+		c.syscalls = append(c.syscalls, counters...)
+	}
+	return nil
 }
 
 // turn begins and ends with a broker at rest. So it includes all the work that its records cause, and leaves none for
@@ -242,7 +254,7 @@ func (c contender) awaitRest(last reading, patience time.Duration) (reading, err
 			return last, nil
 		}
 		if cpu[len(cpu)-1]-cpu[0] < idleCPU {
-			metrics, err := metricsOf(c.http)
+			metrics, err := c.metrics()
 			if err != nil || metrics["varve_tier_tail_lag_bytes"] == 0 {
 				return last, err
 			}
@@ -264,7 +276,7 @@ func (c contender) read() (r reading, err error) {
 	if r.uploaded, err = c.uploaded(); err != nil {
 		return r, err
 	}
-	metrics, err := metricsOf(c.http)
+	metrics, err := c.metrics()
 	if err != nil {
 		return r, err
 	}
@@ -278,10 +290,25 @@ func (c contender) read() (r reading, err error) {
 
 	if c.syscalls != nil {
 		r.counts[syscallsEach], err = readSyscallCounters(c.syscalls)
-	} else if calls, ok := readsAndWrites(c.pid); ok {
+	} else if calls, ok := readsAndWrites(c.pids()); ok {
 		r.counts[readsWritesEach] = calls
 	}
 	return r, err
+}
+
+// metrics returns the sums over the brokers.
+func (c contender) metrics() (map[string]float64, error) {
+	sums := map[string]float64{}
+	for _, b := range c.brokers() {
+		values, err := metricsOf(b.http)
+		if err != nil {
+			return nil, err
+		}
+		for name, value := range values {
+			sums[name] += value
+		}
+	}
+	return sums, nil
 }
 
 // comparisonTable has a column for each binary, and one for its ratio to the first in the same round of turns.

@@ -26,6 +26,9 @@ const (
 	threeBrokers
 )
 
+// isSimulated reports whether the setup has a slow disk or store, with which Varve is compared instead of Kafka.
+func (s setup) isSimulated() bool { return s == onSlowDisk || s == onSlowStore }
+
 // hardware is the system under which results have the limits of the disk or the store.
 const hardware = "hardware"
 
@@ -133,9 +136,7 @@ func (s *deployments) prepare(name string, r *result) (err error) {
 func (s *deployments) turn(d *deployment, l *load) (figures, error) {
 	d.turns++
 	bytesPerSecond := 100e6
-	if l.bulk {
-		bytesPerSecond = 1e9
-	} else if l.queue {
+	if l.queue {
 		bytesPerSecond = 10e6
 	}
 	if err := pretouch(s.base, min(s.pretouchMB*1e6, int64(bytesPerSecond*s.length.Seconds()))); err != nil {
@@ -203,11 +204,24 @@ func (s *deployments) end() (err error) {
 	return err
 }
 
-func (d *deployment) pids() []int {
-	if d.cluster != nil {
-		return d.cluster.pids()
+// brokers are those that run.
+func (d *deployment) brokers() (all []*broker) {
+	if d.cluster == nil {
+		return []*broker{d.broker}
 	}
-	return []int{d.pid}
+	for _, n := range d.cluster.nodes {
+		if n.broker != nil {
+			all = append(all, n.broker)
+		}
+	}
+	return all
+}
+
+func (d *deployment) pids() (pids []int) {
+	for _, b := range d.brokers() {
+		pids = append(pids, b.pid)
+	}
+	return pids
 }
 
 // topic creates a topic on first use, and returns who leads its partitions.

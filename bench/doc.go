@@ -1,17 +1,19 @@
 // Command bench measures Varve and a real Apache Kafka in turns on this machine. The method is in
 // docs/benchmarks.md, and the other measures are in docs/internals/testing.md.
 //
-//	make bench        the loads of sustained.go and loads.go; writes docs/benchmarks.md
+//	make bench        the measures of docs/benchmarks.md, which it writes
 //	go run ./bench -list
-//	go run ./bench -measures acks -systems varve -pairs 1
+//	go run ./bench -measures search -pairs 1
+//	go run ./bench -compare OLD,NEW
 //
 // The client (client.go) speaks the protocol on plain sockets and sends frames that were built
 // beforehand, so that a client library is never the limit. Broker CPU is read from /proc/PID/stat
 // around the measured part only. Postgres, which no record passes through, is counted only where a
 // measure says so.
 //
-// The published loads share brokers that stay warm (deployment.go). Other measures start a fresh
-// broker for each run, or two side by side where a few percent have to show (turns.go).
+// A sustained load has brokers of its own (sustained.go), and a quick form that compares binaries
+// (compare.go). Shorter loads share brokers that stay warm (deployment.go). Other measures start a
+// fresh broker for each run, or two side by side where a few percent have to show (turns.go).
 //
 // The measures of clusters (clustered.go) run three brokers of one system at a time: of Varve with
 // a Postgres and a file:// bucket, of Kafka as brokers and controllers at once. Every topic's

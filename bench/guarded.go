@@ -7,11 +7,11 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
-const aboutGuarded = "large (MB/s) and acks (acks/s) on two `varve broker`s that run side by side. The " +
-	"guarded one has a login by SCRAM-SHA-512, an authorizer with 10,000 ACLs, quotas for the client and an audit " +
-	"log; the open one has none of these. In each measure a connection writes to one topic, and remembers that it " +
-	"may: acl-check has the cost of a decision. The brokers take turns of 16 MB or 25 ms: rates are those of the " +
-	"median turn, and \"% of open\" is that of the median pair of turns. CPU is the broker's for a request, over " +
+const aboutGuarded = "batches of 256 KiB (MB/s) and single records (acks/s) on two `varve broker`s that run side by " +
+	"side. The guarded one has a login by SCRAM-SHA-512, an authorizer with 10,000 ACLs, quotas for the client and " +
+	"an audit log; the open one has none of these. In each measure a connection writes to one topic, and remembers " +
+	"that it may: acl-check has the cost of a decision. The brokers take turns of 16 MB or 25 ms: rates are those of " +
+	"the median turn, and \"% of open\" is that of the median pair of turns. CPU is the broker's for a request, over " +
 	"all turns"
 
 const (
@@ -30,7 +30,7 @@ type guardedLoad struct {
 	turn func(c *client, n int) (requests int, err error)
 }
 
-// guarded measures large and acks on two brokers, and compares the first with the second.
+// guarded measures two loads on two brokers, and compares the first with the second.
 func guarded(both []*run) ([]figures, error) {
 	f := []figures{{}, {}}
 	for _, l := range []guardedLoad{produceLoad(), acksLoad()} {
@@ -47,7 +47,7 @@ func guarded(both []*run) ([]figures, error) {
 	return f, nil
 }
 
-// produceLoad is the work of large.
+// produceLoad saturates the broker with large batches.
 func produceLoad() guardedLoad {
 	batch := newBatch(bigBatch)
 	l := guardedLoad{topic: "bench", partitions: 8, conns: 4, unit: "MB/s", perRequest: float64(len(batch)) / 1e6}
@@ -63,7 +63,7 @@ func produceLoad() guardedLoad {
 	return l
 }
 
-// acksLoad is the work of acks.
+// acksLoad has many producers with one record in flight each.
 func acksLoad() guardedLoad {
 	l := guardedLoad{topic: "bench-acks", partitions: 64, conns: 64, unit: "acks/s", perRequest: 1}
 	frames := alone("", l.partitions)[0].frames(l.topic, newBatch(1))

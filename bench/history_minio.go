@@ -17,22 +17,13 @@ import (
 	"varve/internal/test/testwait"
 )
 
+// Timestamps with a special meaning in ListOffsets.
+const earliestLocal, latestTiered = -4, -5
+
 // fillBucket writes total bytes of batches to each partition of a new topic, and waits until the
 // sealed segments are only in the bucket. It returns the offset at which they end.
 func (r *run) fillBucket(topic string, partitions int, segmentBytes int64, batch []byte,
 	total int64) (tiered int64, err error) {
-	if tiered, err = r.fillSegments(topic, partitions, segmentBytes, batch, total); err != nil {
-		return 0, err
-	}
-	return tiered, r.awaitOffset(topic, partitions, earliestLocal, tiered)
-}
-
-// Timestamps with a special meaning in ListOffsets.
-const earliestLocal, latestTiered = -4, -5
-
-// fillSegments is fillBucket without the wait for uploads.
-func (r *run) fillSegments(topic string, partitions int, segmentBytes int64, batch []byte,
-	total int64) (sealed int64, err error) {
 	configs := map[string]*string{"local.retention.bytes": text("1"), "retention.ms": text("-1"),
 		"segment.bytes": text(fmt.Sprint(segmentBytes))}
 	if err := createTopic(r.addr, topic, partitions, configs); err != nil {
@@ -57,7 +48,8 @@ func (r *run) fillSegments(topic string, partitions int, segmentBytes int64, bat
 	if err != nil {
 		return 0, err
 	}
-	return end[0] / (batches + 1) * batches, nil
+	tiered = end[0] / (batches + 1) * batches
+	return tiered, r.awaitOffset(topic, partitions, earliestLocal, tiered)
 }
 
 // awaitOffset waits until ListOffsets gives at least want for each partition.

@@ -54,12 +54,12 @@ func main() {
 	flag.StringVar(&o.varve, "varve", "bin/varve", "the varve binary")
 	flag.StringVar(&o.kafka, "kafka", "testdata/kafka/kafka.sh", "the script that runs the reference Kafka")
 	flag.StringVar(&o.measures, "measures", "",
-		"comma-separated measures, or a section: sustained, short, queues, operations (default: docs/benchmarks.md)")
+		"comma-separated measures, or a section: sustained, codecs, queues, operations (default: docs/benchmarks.md)")
 	flag.StringVar(&o.systems, "systems", "", "comma-separated systems (default: all of the measure)")
 	flag.IntVar(&o.pairs, "pairs", 5, "runs of each system, alternating")
 	flag.Int64Var(&o.sizeMB, "size", 2048, "MB that a saturating run moves; a replay reads half as many")
 	flag.DurationVar(&o.length, "length", 0,
-		"length of a timed run (default 10s; 1m for sustained loads, 2s for short ones)")
+		"length of a timed run (default 10s; 1m for sustained loads, 2s for other loads)")
 	flag.StringVar(&o.dir, "dir", os.TempDir(), "where data directories are made; a real disk, not tmpfs")
 	flag.StringVar(&o.out, "out", "", "write the page to this file, and its charts to pictures/ beside it")
 	flag.Int64Var(&o.pretouchMB, "pretouch", 6144, "MB of page cache made real before each run, at most")
@@ -130,11 +130,7 @@ func (o options) run() (err error) {
 			p.sustained = append(p.sustained, r)
 		} else if m.load != nil {
 			r = shared.measure(m)
-			if m.load.queue {
-				p.queues = append(p.queues, r)
-			} else {
-				p.results = append(p.results, r)
-			}
+			p.rows = append(p.rows, r)
 		} else {
 			err = errors.Join(err, shared.end())
 			var failed error
@@ -144,7 +140,7 @@ func (o options) run() (err error) {
 				mirrorMeasure().name: &p.mirror, pathsMeasure().name: &p.paths}[m.name]; own != nil {
 				*own = append(*own, r)
 			} else if m.operation != nil && m.operation.name != "" { // the others stand in their features' pages
-				p.operations = append(p.operations, r)
+				p.rows = append(p.rows, r)
 			}
 		}
 
@@ -165,7 +161,7 @@ func (o options) selected() ([]measure, error) {
 	if o.pairs < 1 {
 		return nil, errors.New("-pairs must be at least 1")
 	}
-	all, isSection := map[string][]measure{"": pageMeasures(), "sustained": sustained(), "short": published(),
+	all, isSection := map[string][]measure{"": pageMeasures(), "sustained": sustained(), "codecs": codecLoads(),
 		"queues": queues(), "operations": operations()}[o.measures]
 	if !isSection {
 		all = allMeasures()

@@ -38,8 +38,9 @@ func allMeasures() []measure {
 
 // pageMeasures are those of docs/benchmarks.md.
 func pageMeasures() []measure {
-	return slices.Concat(sustained(), published(), queues(), registryMeasures(), tablesMeasures(), agedMeasures(),
-		operations(), []measure{mirrorMeasure(), pathsMeasure()})
+	return slices.Concat(sustained(), slowStoreLoads(), []measure{bucketReplayMeasure(), searchMeasure()},
+		codecLoads(), transactionLoads(), slowDiskLoads(), queues(), registryMeasures(), tablesMeasures(),
+		agedMeasures(), operations(), []measure{mirrorMeasure(), pathsMeasure()})
 }
 
 // figures are the results of one run: unit in the name.
@@ -63,13 +64,13 @@ const (
 func single() []measure {
 	local := []string{"varve", "kafka", "kafka-syncing"}
 	return []measure{
-		{name: "produce-1", systems: local, about: "the load of large on 1 partition", run: produceOver(1)},
+		{name: "produce-1", systems: local, about: "256 KiB batches to 1 partition", run: produceOver(1)},
 		{name: "tail", systems: []string{"varve", "kafka"},
 			about: "one producer (acks=all, 1 partition), four consumers at the tail: bytes out", run: tailFanOut},
 		{name: "catch-up", systems: []string{"varve", "kafka"},
 			about: "reading 8 partitions from the page cache, one consumer", run: catchUp},
-		{name: "tls-produce-8", systems: []string{"varve-tls", "kafka-tls"}, about: "large over TLS 1.3",
-			run: produceOver(8)},
+		{name: "tls-produce-8", systems: []string{"varve-tls", "kafka-tls"},
+			about: "256 KiB batches to 8 partitions over TLS 1.3", run: produceOver(8)},
 		{name: "tls-catch-up", systems: []string{"varve-tls", "kafka-tls"}, about: "catch-up over TLS 1.3",
 			run: catchUp},
 		{name: "guarded", systems: []string{"varve-guarded", "varve-open"}, about: aboutGuarded, together: guarded},
@@ -78,8 +79,8 @@ func single() []measure {
 		{name: "copy", systems: local, about: "4 copiers of one group, franz-go: each reads up to 100 records of 1 " +
 			"KiB, writes them to another topic, and commits their offsets in the same transaction",
 			run: copyExactlyOnce},
-		{name: "streams", systems: []string{"varve"}, about: "large by 4 idempotent producers, and the same by " +
-			"transactional ones that commit every 100 ms. They take turns of 800 ms", run: committedStreams},
+		{name: "streams", systems: []string{"varve"}, about: "256 KiB batches from 4 idempotent producers, and " +
+			"from transactional ones that commit every 100 ms. They take turns of 800 ms", run: committedStreams},
 		{name: "idle-transactional", systems: local,
 			about: "1,000 producers that have committed a transaction each, and send nothing any more",
 			run:   idleTransactional},

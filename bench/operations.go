@@ -1,11 +1,8 @@
 package main
 
 import (
-	_ "embed"
 	"fmt"
 	"os"
-	"strings"
-	"text/template"
 )
 
 // operations are the measures of the page's last table, in its order.
@@ -36,7 +33,7 @@ func operations() (all []measure) {
 		amplificationOperation(),
 		stateRestoreOperation(),
 	} {
-		all = append(all, measure{name: op.name, about: op.about, systems: []string{"varve"}, operation: &op})
+		all = append(all, op.measure())
 	}
 	return all
 }
@@ -46,9 +43,16 @@ type operation struct {
 	name, about string
 	method      string   // a few sentences below the table; may be empty
 	shown       []string // its rows
+	sides       []string // its columns, whose figures are named by sideFigure; none: it has one
 	// run makes o.pairs runs in the empty dir, and reports the figures of each.
 	run func(o options, dir string, report func(figures)) error
 }
+
+func (op operation) measure() measure {
+	return measure{name: op.name, about: op.about, systems: []string{"varve"}, operation: &op}
+}
+
+func sideFigure(side, figure string) string { return side + ": " + figure }
 
 func (o options) measureOperation(base string, m measure) (result, error) {
 	r := result{measure: m, bySystem: map[string][]figures{}}
@@ -65,30 +69,4 @@ func (o options) measureOperation(base string, m measure) (result, error) {
 		err = fmt.Errorf("%s: %w", m.name, err)
 	}
 	return r, err
-}
-
-const operationsHeading = "\n## Operations\n"
-
-//go:embed operations.tmpl
-var operationsText string
-
-// renderOperations returns what follows operationsHeading.
-func (p *page) renderOperations() (string, error) {
-	var rows, methods []string
-	for _, r := range p.operations {
-		op := r.measure.operation
-		title := fmt.Sprintf("`%s`: %s", op.name, op.about)
-		for _, figure := range op.shown {
-			rows = append(rows,
-				fmt.Sprintf("| %s | %s | %s |", title, figure, r.series("varve", figure)))
-			title = ""
-		}
-		if op.method != "" {
-			methods = append(methods, fmt.Sprintf("**`%s`.** %s", op.name, op.method))
-		}
-	}
-	var b strings.Builder
-	err := template.Must(template.New("").Parse(operationsText)).Execute(&b, map[string]any{
-		"Run": p.facts, "Rows": rows, "Methods": methods, "Failures": failuresOf(p.operations)})
-	return b.String(), err
 }

@@ -150,14 +150,16 @@ func cpuTogether(pids []int) (sum float64) {
 	return sum
 }
 
-// readsAndWrites returns how many system calls of these two kinds process pid has made.
-func readsAndWrites(pid int) (calls float64, ok bool) {
-	for _, name := range []string{"syscr", "syscw"} {
-		n, err := strconv.ParseFloat(procValue(fmt.Sprintf("%d/io", pid), name+`: (\d+)`), 64)
-		if err != nil {
-			return 0, false
+// readsAndWrites returns how many system calls of these two kinds the processes have made.
+func readsAndWrites(pids []int) (calls float64, ok bool) {
+	for _, pid := range pids {
+		for _, name := range []string{"syscr", "syscw"} {
+			n, err := strconv.ParseFloat(procValue(fmt.Sprintf("%d/io", pid), name+`: (\d+)`), 64)
+			if err != nil {
+				return 0, false
+			}
+			calls += n
 		}
-		calls += n
 	}
 	return calls, true
 }

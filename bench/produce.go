@@ -141,33 +141,6 @@ func (c *client) pipeline(inflight, count int, next func(i int) []byte, answered
 	return g.Wait()
 }
 
-// acknowledge runs a producer for each partition, which keeps one request of one record in flight.
-func acknowledge(targets []target, topic string, length time.Duration) (latencies, error) {
-	var mu sync.Mutex
-	var all latencies
-	var g errgroup.Group
-	end := time.Now().Add(length)
-	for _, t := range targets {
-		for _, frame := range t.frames(topic, newBatch(1)) {
-			g.Go(func() error {
-				c, err := dial(t.addr)
-				if err != nil {
-					return err
-				}
-				defer c.Close()
-
-				own, err := c.produceUntil(frame, end)
-				mu.Lock()
-				defer mu.Unlock()
-				all = append(all, own...)
-				return err
-			})
-		}
-	}
-	err := g.Wait()
-	return all, err
-}
-
 // produceUntil sends a frame again and again, each time when the one before is acknowledged.
 func (c *client) produceUntil(frame []byte, end time.Time) (latencies, error) {
 	var all latencies

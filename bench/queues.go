@@ -26,8 +26,8 @@ const (
 // queues are the measures of share groups. The first has the most requests, which warm a JVM up.
 func queues() []measure {
 	of := func(name, about string, l load, shown ...string) measure {
-		l.shown, l.queue = shown, true
-		return measure{name: name, about: about, systems: []string{"varve", "kafka"}, load: &l}
+		l.queue = true
+		return l.measure(name, about, shown...)
 	}
 	return []measure{
 		of("queue-single", "single acknowledgements, 64 members",

@@ -53,6 +53,14 @@ func (s series) String() string {
 	return fmt.Sprintf("**%s** (%s–%s)", number(median(s)), number(slices.Min(s)), number(slices.Max(s)))
 }
 
+// short returns the median alone.
+func (s series) short() string {
+	if len(s) == 0 {
+		return "not measured"
+	}
+	return number(median(s))
+}
+
 // table has a row for each figure of each system.
 func (r result) table() string {
 	var b strings.Builder

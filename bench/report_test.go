@@ -2,62 +2,143 @@ package main
 
 import (
 	"errors"
+	"flag"
+	"fmt"
 	"os"
-	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 )
 
-func TestPageShowsWhoIsAheadAndWhatIsUnknown(t *testing.T) {
+var update = flag.Bool("update", false, "rewrite the text and the first table of docs/benchmarks.md")
+
+// TestPageIsCurrent fails if the first table does not follow from the figures, or the text is not the template's.
+func TestPageIsCurrent(t *testing.T) {
 	t.Parallel()
-	m := measure{name: "load", systems: []string{"varve", "kafka"},
-		load: &load{shown: []string{perSecond, p99, p50, deviceWrites}}}
-	p := page{results: []result{{measure: m, err: errors.New("open /some/where/file: refused"),
-		bySystem: map[string][]figures{
-			"varve": {{perSecond: 200, p99: 200, p50: 100}, {p50: 500}, {p50: 200}},
-			"kafka": {{perSecond: 100, p99: 100, p50: 400}},
-		}}}}
-	path := filepath.Join(t.TempDir(), "page.md")
-	if err := p.write(path); err != nil {
-		t.Fatal(err)
+	const path = "../docs/benchmarks.md"
+	if *update {
+		if err := new(page).write(path); err != nil {
+			t.Fatal(err)
+		}
 	}
-	got, err := os.ReadFile(path)
+	old, err := os.ReadFile(path)
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, want := range []string{
-		"| per second | **200** (200–200) | **100** (100–100) | 2.00 | Varve |",
-		"| p99 ms | **200** (200–200) | **100** (100–100) | 2.00 | Kafka |",
-		"| p50 ms | **200** (100–500) | **400** (400–400) | 0.50 | Varve, ranges overlap |",
-		"| device writes/s | not measured | not measured | – | – |",
-		"**Not measured:** open file: refused",
-	} {
-		if !strings.Contains(string(got), want) {
-			t.Errorf("no %q in\n%s", want, got)
+	if rendered(t, page{}, string(old)) != string(old) {
+		t.Error("docs/benchmarks.md is stale: go test ./bench -run TestPageIsCurrent -update")
+	}
+}
+
+func rendered(t *testing.T, p page, old string) string {
+	t.Helper()
+	text, err := p.render(old)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return text
+}
+
+func named(name string) measure {
+	all := allMeasures()
+	return all[slices.IndexFunc(all, func(m measure) bool { return m.name == name })]
+}
+
+func wantIn(t *testing.T, text string, wants ...string) {
+	t.Helper()
+	for _, want := range wants {
+		if !strings.Contains(text, want) {
+			t.Errorf("no %q in\n%s", want, text)
 		}
 	}
 }
 
-func TestEachPartOfThePageIsUpdatedAlone(t *testing.T) {
+func TestPageShowsWhoIsAheadAndWhatIsUnknown(t *testing.T) {
 	t.Parallel()
-	m := measure{name: "m", load: &load{shown: []string{p50}}, operation: &operation{shown: []string{p50}}}
-	of := func(v float64) []result {
-		return []result{{measure: m, bySystem: map[string][]figures{"varve": {{p50: v}}}}}
-	}
-	path := filepath.Join(t.TempDir(), "page.md")
-	for i, p := range []page{{results: of(100)}, {operations: of(101)}, {queues: of(102)}, {registry: of(103)},
-		{tables: of(104)}, {results: of(105)}, {operations: of(106)}, {queues: of(107)}, {registry: of(108)},
-		{tables: of(109)}} {
-		if err := p.write(path); err != nil {
-			t.Fatal(err)
+	m := load{}.measure("transactions", "", perSecond, p99, p50, deviceWrites)
+	p := page{rows: []result{{measure: m, err: errors.New("open /some/where/file: refused"),
+		bySystem: map[string][]figures{
+			"varve": {{perSecond: 200, p99: 200, p50: 100}, {p50: 500}, {p50: 200}},
+			"kafka": {{perSecond: 100, p99: 100, p50: 400}},
+		}}}}
+	wantIn(t, rendered(t, p, ""),
+		"| per second | **200** (200–200) | **100** (100–100) | 2.00 | Varve |",
+		"| p99 ms | **200** (200–200) | **100** (100–100) | 2.00 | Kafka |",
+		"| p50 ms | **200** (100–500) | **400** (400–400) | 0.50 | Varve, ranges overlap |",
+		"| device writes/s | not measured | not measured | – | – |",
+		"**Not measured:** open file: refused")
+}
+
+func TestEachMeasureIsUpdatedAloneAndKeepsItsRun(t *testing.T) {
+	t.Parallel()
+	names := []string{"amplification", "state-restore", "plan", "java-lz4", "java-gzip", "queue-single", "seek",
+		"slow-disk"}
+	var text string
+	for run := range 2 * len(names) {
+		m, f := named(names[run%len(names)]), figures{}
+		if m.load != nil {
+			f[m.load.shown[0]] = float64(100 + run)
+		} else {
+			f[m.operation.shown[0]] = float64(100 + run)
 		}
-		got, _ := os.ReadFile(path)
-		for j := range i + 1 {
-			if has := strings.Contains(string(got), "**"+number(float64(100+j))); has != (j >= i-4) {
-				t.Errorf("after run %d, has run %d: %v\n%s", i, j, has, got)
-			}
+		text = rendered(t, page{facts: map[string]any{"Date": fmt.Sprint("day ", 100+run)},
+			rows: []result{{measure: m, bySystem: map[string][]figures{"varve": {f}}}}}, text)
+
+		entries := parseEntries(text)
+		for earlier := max(0, run-len(names)+1); earlier <= run; earlier++ {
+			e := entries[names[earlier%len(names)]]
+			wantIn(t, strings.Join(e.rows, "\n"), fmt.Sprintf("**%d**", 100+earlier))
+			wantIn(t, e.run, fmt.Sprint("day ", 100+earlier))
+		}
+		if replaced := fmt.Sprintf("**%d**", 100+run-len(names)); strings.Contains(text, replaced) {
+			t.Errorf("run %d has left %s", run, replaced)
+		}
+	}
+	wantIn(t, text, named("amplification").operation.method)
+}
+
+func TestASectionWithItsOwnTemplateIsKept(t *testing.T) {
+	t.Parallel()
+	results := []result{{measure: mirrorMeasure(), bySystem: map[string][]figures{
+		"varve": {{"Varve" + catchUpRate: 123}}}}}
+	wantIn(t, rendered(t, page{}, rendered(t, page{mirror: results}, "")), "| catch-up MB/s | **123**")
+}
+
+func TestTheFirstTableFollowsTheSections(t *testing.T) {
+	t.Parallel()
+	selection := searchFigure(selecting, mbPerSecond)
+	text := rendered(t, page{rows: []result{{measure: searchMeasure(), bySystem: map[string][]figures{
+		"varve": {{sideFigure("varve", selection): 120, sideFigure("kcat", selection): 30}}}}}}, "")
+	text = rendered(t, page{sustained: []result{{measure: named("live-8"), bySystem: map[string][]figures{
+		"varve": {{p50: 1, p99: 6}}, "kafka": {{p50: 1, p99: 4}}, "kafka-syncing": {{p50: 1, p99: 40}}}}}}, text)
+	wantIn(t, text,
+		"(#searching) | MB/s | kcat with jq | 4.00 | Varve |",
+		"(#live-8) | p99 ms | Kafka | 1.50 | Kafka |",
+		"(#max-rf3) | MB/s | Kafka | not measured | – |")
+}
+
+func TestComparisonHasRatiosTurnByTurn(t *testing.T) {
+	t.Parallel()
+	table := comparisonTable("load", []string{"old", "new"}, [][]figures{
+		{{mbPerSecond: 10}, {mbPerSecond: 40}, {mbPerSecond: 20}},
+		{{mbPerSecond: 30, allocationsEach: 5}, {mbPerSecond: 44}, {mbPerSecond: 21}},
+	})
+	wantIn(t, table, "| MB/s | **20.0** (10.0–40.0) | **30.0** (21.0–44.0) | **1.10** (1.05–3.00) |",
+		"| allocations per request | not measured | **5.00** (5.00–5.00) | not measured |")
+}
+
+func TestWordsAreCountedAcrossWrites(t *testing.T) {
+	t.Parallel()
+	text := []byte(`order_id order_order_idorder_id {"order_id"} order_i`)
+	for size := 1; size <= len(text); size++ {
+		w := wordCounter{word: []byte("order_id")}
+		for piece := range slices.Chunk(text, size) {
+			_, _ = w.Write(piece)
+		}
+		if w.count != 4 {
+			t.Errorf("%d words in writes of %d bytes, want 4", w.count, size)
 		}
 	}
 }
@@ -86,15 +167,12 @@ func TestWarmUpEndsWhenSteady(t *testing.T) {
 func TestASustainedLoadReplacesOnlyItsOwnSection(t *testing.T) {
 	t.Parallel()
 	var text string
-	for run, load := range []int{1, 0, 1} {
+	for run, load := range []string{"live-1000", "live-8", "live-1000"} {
 		f := figures{}
 		timeline := f.addLatencies([]pacedRequest{{0, time.Duration(100+run) * time.Millisecond}})
-		p := page{sustained: []result{{measure: sustained()[load], bySystem: map[string][]figures{"varve": {f}},
+		p := page{sustained: []result{{measure: named(load), bySystem: map[string][]figures{"varve": {f}},
 			timelines: map[string][]series{"varve": {timeline}}, length: time.Second}}}
-		var err error
-		if text, err = p.renderSustained(t.TempDir(), text); err != nil {
-			t.Fatal(err)
-		}
+		text = rendered(t, p, text)
 	}
 	first, second, _ := strings.Cut(text, "### live-1000")
 	if strings.Contains(text, "**100**") || !strings.Contains(first, "**101**") ||

@@ -36,7 +36,6 @@ type slowStore struct {
 	observe  func(*http.Request) // sees every request, concurrently; may be nil
 	requests atomic.Int64
 	buffers  sync.Pool
-	client   *minio.Client // of probes
 	probeURL string
 	tiered   map[string]int64 // by topic: the offset up to which the bucket has each partition
 }
@@ -170,7 +169,7 @@ func (s *slowStore) putProbe() error {
 	}
 	u, err := c.PresignedGetObject(ctx, "probe", "probe", 24*time.Hour, nil)
 	if err == nil {
-		s.client, s.probeURL = c, u.String()
+		s.probeURL = u.String()
 	}
 	return err
 }
@@ -207,19 +206,6 @@ func (s *slowStore) probe(readers, size int, length time.Duration) (bytesPerSeco
 func storeBandwidth(d *deployment) (figures, error) {
 	rate, _, err := d.store.probe(16, probeBytes, d.length/2)
 	return figures{mbPerSecond: rate / 1e6}, err
-}
-
-func storeUploads(d *deployment) (figures, error) {
-	if err := d.store.putProbe(); err != nil {
-		return nil, err
-	}
-	data := noise(make([]byte, probeBytes))
-	rate, _, err := repeat(16, d.length/2, func() error {
-		_, err := d.store.client.PutObject(context.Background(), "probe", fmt.Sprint(rand.Int()), bytes.NewReader(data),
-			probeBytes, minio.PutObjectOptions{DisableMultipart: true, DisableContentSha256: true})
-		return err
-	})
-	return figures{mbPerSecond: rate * probeBytes / 1e6}, err
 }
 
 func storeLatency(d *deployment) (figures, error) {

@@ -16,12 +16,15 @@ import (
 
 var bucketDir = flag.String("bucket-dir", "/dev/shm", "where sustained loads have their buckets; not the disk of -dir")
 
-// A sustainedLoad runs for minutes on one broker with a bucket.
+// A sustainedLoad runs for minutes on brokers with a bucket.
 type sustainedLoad struct {
 	partitions, segmentMiB int
 	records                int // of a batch
-	// A saturating load has so many connections, and requests in flight on each. Without them it offers liveRate.
+	// A saturating load has so many connections to each broker, and requests in flight on each. Without them it offers
+	// liveRate to one broker.
 	conns, inflight int
+	replicated      bool // on three brokers instead of one
+	lz4             bool
 	tls             bool
 	beside          sideLoad // may be nil
 }
@@ -51,6 +54,9 @@ func sustained() []measure {
 	batches.conns, batches.inflight = 4, 5
 	const peers = " kafka kafka-syncing"
 	return []measure{
+		of("max-rf3", "80 saturating producers with one lz4 batch of 32 records in flight at each of three brokers, "+
+			"on 12 partitions with three replicas", "varve kafka", sustainedLoad{partitions: 12, segmentMiB: 32,
+			records: 32, conns: replicatedConns, inflight: 1, replicated: true, lz4: true}),
 		of("live-8", "10 MB/s in batches of 16 KiB to 8 partitions", "varve varve-untiered"+peers+" disk", few),
 		of("live-1000", "10 MB/s in batches of 16 KiB to 1,000 partitions", "varve"+peers,
 			sustainedLoad{partitions: spreadPartitions, segmentMiB: 4, records: smallBatch}),
@@ -74,8 +80,8 @@ type sustainedRun struct {
 	options
 	load          *sustainedLoad
 	logs, buckets string
-	brokers       map[string]*broker // by product
-	quick         bool               // the turns are those of -compare
+	brokers       map[string]*deployment // by product
+	quick         bool                   // the turns are those of -compare
 }
 
 // measureSustained gives each system of m a warm-up, and then turns of length; 0: a minute.
@@ -83,7 +89,7 @@ func (o options) measureSustained(base string, m measure, length time.Duration) 
 	r = result{measure: m, bySystem: map[string][]figures{}, timelines: map[string][]series{},
 		length: cmp.Or(length, time.Minute)}
 	s := &sustainedRun{options: o, load: m.sustained, logs: filepath.Join(base, m.name), buckets: bucketsOf(base),
-		brokers: map[string]*broker{}}
+		brokers: map[string]*deployment{}}
 	r.err = s.measure(&r)
 	s.kill()
 	r.err = errors.Join(r.err, os.RemoveAll(s.logs), os.RemoveAll(s.buckets))
@@ -92,9 +98,14 @@ func (o options) measureSustained(base string, m measure, length time.Duration) 
 
 // kill ends the brokers, whose data nobody needs any more.
 func (s *sustainedRun) kill() {
-	for _, b := range s.brokers {
-		_ = b.kill() // fails if the broker has ended, which has failed its turn
-		_ = b.stop() // ends its Postgres, and releases its ports
+	// These calls fail if a broker has ended, which has failed its turn.
+	for _, d := range s.brokers {
+		if d.cluster != nil {
+			_ = d.cluster.end()
+			continue
+		}
+		_ = d.kill()
+		_ = d.stop() // ends its Postgres, and releases its ports
 	}
 }
 
@@ -116,6 +127,9 @@ func (s *sustainedRun) measure(r *result) (err error) {
 		warmUp := r.length / 6
 		if name == "kafka" {
 			warmUp = r.length
+			if s.load.replicated { // three JVMs compile the same code
+				warmUp *= 2
+			}
 		}
 		if _, _, err := turns[name](warmUp); err != nil {
 			return fmt.Errorf("warm-up of %s: %w", name, err)
@@ -125,10 +139,13 @@ func (s *sustainedRun) measure(r *result) (err error) {
 	for turn := range min(s.pairs, maxSustainedTurns) {
 		for _, name := range order {
 			// No pretouch: a turn outlasts it, and freeing its pages may stall a virtual machine.
+			others := begin(s.pidsBeside(name)...)
 			f, requests, err := turns[name](r.length)
 			if err != nil {
 				return fmt.Errorf("%s: %w", name, err)
 			}
+			wall, cpu := others.end()
+			f[othersCPU] = 100 * cpu / wall
 			if len(requests) > 0 {
 				r.timelines[name] = append(r.timelines[name], f.addLatencies(requests))
 			}
@@ -140,6 +157,22 @@ func (s *sustainedRun) measure(r *result) (err error) {
 	return nil
 }
 
+// productOf returns whose brokers a system uses.
+func productOf(system string) string {
+	product, _, _ := strings.Cut(system, "-")
+	return product
+}
+
+// pidsBeside are the process ids of the brokers that wait during a system's turn.
+func (s *sustainedRun) pidsBeside(system string) (pids []int) {
+	for product, d := range s.brokers {
+		if product != productOf(system) {
+			pids = append(pids, d.pids()...)
+		}
+	}
+	return pids
+}
+
 func (s *sustainedRun) prepare(name string) (sustainedTurn, error) {
 	if name == "disk" {
 		return diskTurn(s.logs, s.load.records*recordSize), os.MkdirAll(s.logs, 0o755)
@@ -148,15 +181,15 @@ func (s *sustainedRun) prepare(name string) (sustainedTurn, error) {
 	return t.turn, err
 }
 
-// topicOf makes the topic of a system, and starts its broker unless that runs.
+// topicOf makes the topic of a system, and starts its brokers unless they run.
 func (s *sustainedRun) topicOf(name string) (*tieredTopic, error) {
-	product, _, _ := strings.Cut(name, "-")
+	product := productOf(name)
 	if s.brokers[product] == nil {
-		b, err := s.start(product, filepath.Join(s.logs, product), filepath.Join(s.buckets, product))
+		d, err := s.start(product, filepath.Join(s.logs, product), filepath.Join(s.buckets, product))
 		if err != nil {
 			return nil, err
 		}
-		s.brokers[product] = b
+		s.brokers[product] = d
 	}
 
 	setting := variants[name].setting
@@ -178,11 +211,34 @@ func (s *sustainedRun) historyBytes() int64 {
 	return s.sizeMB * 1e6 / 2
 }
 
-// start runs a broker that uploads and trims within seconds, as the script has Kafka do.
-func (s *sustainedRun) start(product, dir, bucket string) (*broker, error) {
+// start runs brokers that upload and trim within seconds, as the script has Kafka do.
+func (s *sustainedRun) start(product, dir, bucket string) (d *deployment, err error) {
 	if err := errors.Join(os.MkdirAll(dir, 0o755), os.MkdirAll(bucket, 0o755)); err != nil {
 		return nil, err
 	}
+	d = &deployment{run: &run{dir: dir}, topics: map[string][]target{}}
+	switch {
+	case !s.load.replicated:
+		d.broker, err = s.startBroker(product, dir, bucket)
+		return d, err
+	case product == "kafka":
+		d.cluster, err = startKafkaCluster(s.kafka, dir, nil, "--tiered", "rsm.config.dir="+bucket,
+			"rlmm.config.remote.log.metadata.topic.replication.factor=3")
+	default:
+		d.cluster, err = startVarveClusterOn(s.varve, dir, "file://"+bucket, quickTier)
+	}
+	if err != nil {
+		return nil, err
+	}
+
+	d.broker = d.cluster.nodes[0].broker
+	if product == "varve" {
+		d.binary = s.varve
+	}
+	return d, nil
+}
+
+func (s *sustainedRun) startBroker(product, dir, bucket string) (*broker, error) {
 	if product == "kafka" {
 		return startKafkaWithTLS(s.kafka, s.varve, dir, "--tiered", "rsm.config.dir="+bucket)
 	}

@@ -13,7 +13,7 @@ type sideLoad func(ctx context.Context, history *tieredTopic) (float64, error)
 
 // addHistory makes another topic, of about so many bytes, and waits until its sealed segments have left the disk.
 func (t *tieredTopic) addHistory(bytes int64) error {
-	h, err := newTieredTopic(t.broker, "history", &sustainedLoad{partitions: 1, segmentMiB: 32, records: 1}, "")
+	h, err := newTieredTopic(t.deployment, "history", &sustainedLoad{partitions: 1, segmentMiB: 32, records: 1}, "")
 	if t.history = h; err != nil {
 		return err
 	}
@@ -21,7 +21,7 @@ func (t *tieredTopic) addHistory(bytes int64) error {
 		return err
 	}
 	sealed := h.acked.Load() - int64(h.segmentMiB<<20/recordSize)
-	return (&run{broker: h.broker}).awaitOffset(h.name, 1, earliestLocal, sealed)
+	return h.awaitOffset(h.name, 1, earliestLocal, sealed)
 }
 
 func replayHistory(ctx context.Context, h *tieredTopic) (float64, error) {

@@ -1,7 +1,7 @@
 package main
 
 import (
-	_ "embed"
+	"cmp"
 	"errors"
 	"fmt"
 	"html"
@@ -13,31 +13,35 @@ import (
 	"time"
 )
 
-//go:embed sustained.tmpl
-var sustainedText string
+func sustainedHeading(name string) string { return "\n### " + name + "\n" }
 
-// renderSustained returns the beginning of the page, and writes its plots below dir. Loads without new results keep
-// their sections of old.
-func (p *page) renderSustained(dir, old string) (string, error) {
-	const heading = "\n### "
-	text, err := sustainedText, os.MkdirAll(filepath.Join(dir, "pictures"), 0o755)
+func plotFile(r result) string { return "pictures/bench-" + r.measure.name + ".svg" }
+
+// renderSustained returns a section for each sustained load. Those without new results keep theirs of old.
+func (p *page) renderSustained(old string) (text string) {
 	for _, m := range sustained() {
-		title := heading + m.name + "\n"
-		_, section, _ := strings.Cut(old, title)
-		section, _, _ = strings.Cut(section, heading)
+		section := cmp.Or(sectionOf(old, sustainedHeading(m.name)), "\n"+notMeasuredYet+"\n")
 		if i := slices.IndexFunc(p.sustained, func(r result) bool { return r.measure.name == m.name }); i >= 0 {
 			r := p.sustained[i]
-			if section = p.sustainedTable(r); len(r.timelines) > 0 {
-				picture := "pictures/bench-" + m.name + ".svg"
-				section += fmt.Sprintf("\n![The p99 of each second](%s)\n", picture)
-				err = errors.Join(err, os.WriteFile(filepath.Join(dir, picture), plot(r), 0o644))
+			section = p.sustainedTable(r)
+			if len(r.timelines) > 0 {
+				section += fmt.Sprintf("\n![The p99 of each second](%s)\n", plotFile(r))
 			}
 		}
-		if section != "" {
-			text += title + section
+		text += sustainedHeading(m.name) + section
+	}
+	return text
+}
+
+// writePlots writes the plots of sustained loads below dir.
+func (p *page) writePlots(dir string) (err error) {
+	for _, r := range p.sustained {
+		if len(r.timelines) > 0 {
+			path := filepath.Join(dir, plotFile(r))
+			err = errors.Join(err, os.MkdirAll(filepath.Dir(path), 0o755), os.WriteFile(path, plot(r), 0o644))
 		}
 	}
-	return text, err
+	return err
 }
 
 func (p *page) sustainedTable(r result) string {
@@ -52,6 +56,13 @@ func (p *page) sustainedTable(r result) string {
 	}
 	columns := slices.DeleteFunc([]string{mbPerSecond, p50, p99, p999, besideRate, cpuPerGB, backlogMB},
 		func(figure string) bool { return len(r.series(first, figure)) == 0 })
+	// A system that works in another one's turn takes from its rate.
+	if slices.ContainsFunc(r.measure.systems, func(system string) bool {
+		busy := r.series(system, othersCPU)
+		return len(busy) > 0 && median(busy) >= 10
+	}) {
+		columns = append(columns, othersCPU)
+	}
 	fmt.Fprintf(&b, "| system | %s |\n|%s\n", strings.Join(columns, " | "), strings.Repeat("---|", len(columns)+1))
 	for _, system := range r.measure.systems {
 		b.WriteString("| " + variants[system].title)
@@ -84,7 +95,9 @@ func (f figures) addLatencies(requests []pacedRequest) (timeline series) {
 // plot draws the timelines as SVG: a row for each system, with its turns side by side, from 0.1 ms to 1 s.
 func plot(r result) []byte {
 	const width, left, gap, decade, decades, rowHeight = 820, 64, 12, 22, 4, 122
-	b := beginSVG(width, rowHeight*len(r.measure.systems)+gap)
+	b := fmt.Appendf(nil, `<svg xmlns="http://www.w3.org/2000/svg" width="%d" height="%d" viewBox="0 0 %[1]d %[2]d" `+
+		`font-family="sans-serif" font-size="12"><rect width="100%%" height="100%%" fill="#fff"/>`+"\n", width,
+		rowHeight*len(r.measure.systems)+gap)
 	for row, system := range r.measure.systems {
 		bottom := (row + 1) * rowHeight
 		b = fmt.Appendf(b, `<text x="%d" y="%d">%s: p99 of each second, in turns of %.0f s</text>`+"\n", left,

@@ -14,6 +14,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kgo"
 	"golang.org/x/sync/errgroup"
 
 	"varve/internal/test/testwait"
@@ -25,6 +26,7 @@ const (
 	cpuPerGB   = "CPU s per GB"
 	backlogMB  = "backlog growth, MB"
 	besideRate = "MB/s beside"
+	othersCPU  = "% of a core for the waiting brokers"
 )
 
 const (
@@ -36,58 +38,83 @@ const (
 
 // A tieredTopic is what one system of a sustained load writes to.
 type tieredTopic struct {
-	*broker
+	*deployment
 	*sustainedLoad
 	name    string
 	tiered  bool
-	frames  jsonFrames
+	leaders []*leader
+	frames  jsonFrames // of turns
+	filler  jsonFrames
 	history *tieredTopic // for the sideLoad
 	erased  int          // keys
 
-	requests atomic.Int64 // of turns: they go round the partitions
 	acked    atomic.Int64 // records
 	maxAcked atomic.Int64 // saturating producers pause beyond it
 }
 
+// A leader is a broker of a tieredTopic.
+type leader struct {
+	target
+	requests atomic.Int64 // of turns: they go round its partitions
+}
+
+// fillerRecords is the size of the batches that are written before the turns.
+const fillerRecords = 64
+
 // newTieredTopic fills the first segments to different levels, so that they do not all roll at once.
-func newTieredTopic(b *broker, name string, l *sustainedLoad, setting string) (*tieredTopic, error) {
+func newTieredTopic(d *deployment, name string, l *sustainedLoad, setting string) (*tieredTopic, error) {
 	configs := map[string]*string{"remote.storage.enable": new("true"), "local.retention.bytes": new("1"),
 		"segment.bytes": new(fmt.Sprint(l.segmentMiB << 20))}
-	if b.binary != "" {
+	if d.binary != "" {
 		configs["varve.tier.compression"] = new("zstd") // the default, which main turns off
 	}
 	if key, value, ok := strings.Cut(setting, "="); ok {
 		configs[key] = &value
 	}
-	t := &tieredTopic{broker: b, sustainedLoad: l, name: name, frames: newJSONFrames(name, l.records),
-		tiered: *configs["remote.storage.enable"] == "true"}
-	if err := createTopic(b.addr, name, l.partitions, configs); err != nil {
+	t := &tieredTopic{deployment: d, sustainedLoad: l, name: name, tiered: *configs["remote.storage.enable"] == "true",
+		frames: newJSONFrames(name, l.records, l.lz4), filler: newJSONFrames(name, fillerRecords, l.lz4)}
+	targets, err := d.topic(name, l.partitions, configs)
+	if err != nil {
 		return t, err
+	}
+	for _, target := range targets {
+		t.leaders = append(t.leaders, &leader{target: target})
+	}
+
+	if l.replicated { // the followers of a new topic may not fetch yet
+		oneBatch := func() error { return t.fill(func(int) int { return t.filler.batchBytes }) }
+		if err := testwait.Retry(time.Minute, time.Second, oneBatch); err != nil {
+			return t, err
+		}
 	}
 	return t, t.fill(func(p int) int { return l.segmentMiB << 20 * p / l.partitions })
 }
 
 // fill appends about so many bytes to each partition.
 func (t *tieredTopic) fill(bytes func(partition int) int) error {
-	const records = 64
-	var to []int
-	for p := range t.partitions {
-		to = append(to, slices.Repeat([]int{p}, bytes(p)/(records*recordSize))...)
+	var all errgroup.Group
+	for _, l := range t.leaders {
+		var to []int32
+		for _, p := range l.partitions {
+			to = append(to, slices.Repeat([]int32{p}, bytes(int(p))/t.filler.batchBytes)...)
+		}
+		var buf []byte
+		all.Go(func() error {
+			return pipeline(l.addr, 5, len(to), func(i int) []byte {
+				buf = t.filler.get(buf, i, to[i])
+				return buf
+			}, func(int) { t.acked.Add(fillerRecords) })
+		})
 	}
-	frames := newJSONFrames(t.name, records)
-	var buf []byte
-	return pipeline(t.addr, 5, len(to), func(i int) []byte {
-		buf = frames.get(buf, i, to[i])
-		return buf
-	}, func(int) { t.acked.Add(records) })
+	return all.Wait()
 }
 
 // producer returns the source of one connection's requests.
-func (t *tieredTopic) producer() func(int) []byte {
+func (t *tieredTopic) producer(l *leader) func(int) []byte {
 	var buf []byte
 	return func(int) []byte {
-		n := int(t.requests.Add(1))
-		buf = t.frames.get(buf, n/t.partitions, n%t.partitions)
+		n := int(l.requests.Add(1))
+		buf = t.frames.get(buf, n/len(l.partitions), l.partitions[n%len(l.partitions)])
 		return buf
 	}
 }
@@ -97,21 +124,26 @@ func (t *tieredTopic) uploaded() (records int64, err error) {
 	if !t.tiered {
 		return 0, nil
 	}
-	c, err := dial(t.addr)
-	if err != nil {
-		return 0, err
+	for _, l := range t.leaders {
+		c, err := dial(l.addr)
+		if err != nil {
+			return 0, err
+		}
+		last, err := c.offsetsOf(t.name, l.partitions, latestTiered)
+		c.Close()
+		if err != nil {
+			return 0, err
+		}
+		for _, offset := range last {
+			records += offset + 1
+		}
 	}
-	defer c.Close()
-	last, err := c.offsets(t.name, t.partitions, latestTiered)
-	for _, offset := range last {
-		records += offset + 1
-	}
-	return records, err
+	return records, nil
 }
 
 // maxWaiting returns how many records may be outside the bucket while nothing is uploaded.
 func (t *tieredTopic) maxWaiting() int64 {
-	return int64(t.partitions*t.segmentMiB<<20/recordSize/2) + backlogSlack
+	return int64(t.partitions*t.segmentMiB<<20/t.filler.batchBytes*fillerRecords/2) + backlogSlack
 }
 
 // settle waits until uploads have ended, so that they do not fall into another system's turn.
@@ -175,8 +207,6 @@ func (t *tieredTopic) whileLoaded(f figures, work func(context.Context) error) e
 	return err
 }
 
-func (t *tieredTopic) pids() []int { return []int{t.pid} }
-
 // measure adds the figures of work to f.
 func (t *tieredTopic) measure(f figures, work func() error) error {
 	const mbPerRecord = recordSize / 1e6
@@ -206,7 +236,7 @@ func (t *tieredTopic) offer(length time.Duration) ([]pacedRequest, error) {
 	}
 	requests, err := pacedWith(time.Now().Add(connectTime), alone(addr, t.partitions),
 		liveRate/float64(t.records*recordSize), length,
-		func(target, int, int) func(int) []byte { return t.producer() })
+		func(target, int, int) func(int) []byte { return t.producer(t.leaders[0]) })
 	t.acked.Add(int64(len(requests) * t.records))
 	return requests, err
 }
@@ -228,10 +258,11 @@ func (t *tieredTopic) saturate(ctx context.Context, all *errgroup.Group) {
 		}
 		return nil
 	})
-	for range t.conns {
-		next := t.producer()
+	for n := range t.conns * len(t.leaders) {
+		l := t.leaders[n%len(t.leaders)]
+		next := t.producer(l)
 		all.Go(func() error {
-			return pipeline(t.addr, t.inflight, math.MaxInt32, func(i int) []byte {
+			return pipeline(l.addr, t.inflight, math.MaxInt32, func(i int) []byte {
 				for ; ctx.Err() == nil; time.Sleep(backlogPoll / 10) {
 					if t.acked.Load() <= t.maxAcked.Load() {
 						return next(i)
@@ -255,11 +286,15 @@ const jsonKeys = 4096
 
 func jsonKey(i int) string { return fmt.Sprintf("%04d", i%jsonKeys) }
 
-func newJSONFrames(topic string, records int) (f jsonFrames) {
+func newJSONFrames(topic string, records int, lz4 bool) (f jsonFrames) {
+	var compressor kgo.Compressor
+	if lz4 {
+		compressor, _ = kgo.DefaultCompressor(kgo.Lz4Compression()) // fails only for an unknown codec
+	}
 	random, n := rand.New(rand.NewPCG(1, uint64(records))), 0
 	var text []byte
 	for n < jsonKeys {
-		f.all = append(f.all, produceFrame(topic, 0, buildKeyedBatch(records, nil, func() (key, value []byte) {
+		f.all = append(f.all, produceFrame(topic, 0, buildKeyedBatch(records, compressor, func() (key, value []byte) {
 			for n++; len(text) < recordSize; {
 				order, _ := json.Marshal(newTableOrder(random, tableYearStart.Add(time.Duration(n)*time.Second)))
 				text = append(text, order...)
@@ -276,7 +311,7 @@ func newJSONFrames(topic string, records int) (f jsonFrames) {
 }
 
 // get returns request i for a partition, in the memory of buf.
-func (f jsonFrames) get(buf []byte, i, partition int) []byte {
+func (f jsonFrames) get(buf []byte, i int, partition int32) []byte {
 	buf = append(buf[:0], f.all[i%len(f.all)]...)
 	binary.BigEndian.PutUint32(buf[f.partitionAt:], uint32(partition))
 	return buf

@@ -2,8 +2,11 @@ package main
 
 import (
 	"fmt"
+	"slices"
 	"time"
 )
+
+const notSteady = "**not yet steady**"
 
 // warmUp repeats turn until its figures are steady, within the given times. It says how that went.
 func warmUp(turn func() (figures, error), least, most time.Duration) (string, error) {
@@ -21,7 +24,7 @@ func warmUp(turn func() (figures, error), least, most time.Duration) (string, er
 			return fmt.Sprintf("%.0f s", time.Since(began).Seconds()), nil
 		}
 	}
-	return fmt.Sprintf("%.0f s, **not yet steady**", time.Since(began).Seconds()), nil
+	return fmt.Sprintf("%.0f s, %s", time.Since(began).Seconds(), notSteady), nil
 }
 
 // steady reports whether the last quarter of the values, and at least two, are at most 5 % above as
@@ -29,5 +32,6 @@ func warmUp(turn func() (figures, error), least, most time.Duration) (string, er
 func steady(values []float64) bool {
 	n := len(values)
 	window := max(2, n/4)
-	return n >= 2*window && median(values[n-window:]) <= 1.05*median(values[n-2*window:n-window])
+	middle := func(end int) float64 { return slices.Sorted(slices.Values(values[end-window : end]))[window/2] }
+	return n >= 2*window && middle(n) <= 1.05*middle(n-window)
 }
