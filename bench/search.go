@@ -77,7 +77,7 @@ func measureSearch(o options, dir string, report func(figures)) (err error) {
 			}
 			tools := [2]struct{ name, command string }{
 				{"varve", `"$BINARY" topic consume orders --brokers "$ADDRESS" -o :end ` + s.varve},
-				{"kcat", `kcat -b "$ADDRESS" -t orders -C -e -q ` + s.kcat},
+				{"kcat", `kcat -b "$ADDRESS" -t orders -C -e -q -X fetch.wait.max.ms=10 ` + s.kcat},
 			}
 			for turn := range tools {
 				tool, printed := tools[sideOf(2*pair+turn)], &wordCounter{word: []byte("order_id")}

@@ -30,9 +30,9 @@ const (
 )
 
 const (
-	// Saturating producers pause while more waits for its upload than backlogSlack records, and what was uploaded in
+	// Saturating producers pause while more waits for its upload than backlogSlack bytes, and what was uploaded in
 	// the last backlogWindow.
-	backlogSlack, backlogWindow = 160_000, 4 * time.Second
+	backlogSlack, backlogWindow = 160e6, 4 * time.Second
 	backlogPoll                 = 250 * time.Millisecond
 )
 
@@ -92,19 +92,30 @@ func newTieredTopic(d *deployment, name string, l *sustainedLoad, setting string
 
 // fill appends about so many bytes to each partition.
 func (t *tieredTopic) fill(bytes func(partition int) int) error {
+	conns := 1
+	if t.replicated { // Kafka waits for its followers before it reads a connection's next request
+		conns = t.conns
+	}
+
 	var all errgroup.Group
 	for _, l := range t.leaders {
 		var to []int32
 		for _, p := range l.partitions {
 			to = append(to, slices.Repeat([]int32{p}, bytes(int(p))/t.filler.batchBytes)...)
 		}
-		var buf []byte
-		all.Go(func() error {
-			return pipeline(l.addr, 5, len(to), func(i int) []byte {
-				buf = t.filler.get(buf, i, to[i])
-				return buf
-			}, func(int) { t.acked.Add(fillerRecords) })
-		})
+		for first := range conns {
+			var buf []byte
+			all.Go(func() error {
+				return pipeline(l.addr, 5, math.MaxInt32, func(i int) []byte {
+					n := first + i*conns
+					if n >= len(to) {
+						return nil
+					}
+					buf = t.filler.get(buf, n, to[n])
+					return buf
+				}, func(int) { t.acked.Add(fillerRecords) })
+			})
+		}
 	}
 	return all.Wait()
 }
@@ -143,7 +154,8 @@ func (t *tieredTopic) uploaded() (records int64, err error) {
 
 // maxWaiting returns how many records may be outside the bucket while nothing is uploaded.
 func (t *tieredTopic) maxWaiting() int64 {
-	return int64(t.partitions*t.segmentMiB<<20/t.filler.batchBytes*fillerRecords/2) + backlogSlack
+	bytes := t.partitions*t.segmentMiB<<20/2 + backlogSlack
+	return int64(bytes / t.filler.batchBytes * fillerRecords)
 }
 
 // settle waits until uploads have ended, so that they do not fall into another system's turn.
