@@ -215,7 +215,16 @@ func (b *viewBuilder) replay(ctx context.Context) (err error) {
 // followRemovals applies those of which only later uploads tell. A restore does not, since it may have to undo them.
 func (b *viewBuilder) followRemovals(ctx context.Context) error {
 	store, d := b.view.Store, &b.differences
+	uploadEpochs := map[metadata.TopicPartition]int32{} // of the latest ones
+	for i := range d.Adopted {
+		tp := d.Adopted[i].TopicPartition
+		uploadEpochs[tp] = max(uploadEpochs[tp], d.Adopted[i].LeaderEpoch)
+	}
 	for tp, start := range d.LogStarts {
+		// A restore may have undone the removal since.
+		if last := b.shipped.index.LastLeader(tp); last != nil && last.Epoch > uploadEpochs[tp] {
+			start = min(start, last.LogStart)
+		}
 		if _, err := store.AdoptEdit(ctx, metadata.SegmentEdit{Partition: tp, LogStart: start}); err != nil {
 			return err
 		}

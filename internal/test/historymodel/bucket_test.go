@@ -52,10 +52,14 @@ func (w *world) checkBucketAlone(isWanted func(*topic) bool) {
 	}
 }
 
-// inheritsSinceBackup reports whether t has records of another topic, and the newest backup does not know it.
+// inheritsSinceBackup reports whether t has records that were written under another name, and the newest backup does
+// not know it.
 func (w *world) inheritsSinceBackup(t *topic) bool {
 	_, known := w.model.backups[len(w.model.backups)-1].topics[t]
-	return !known && slices.ContainsFunc(t.partitions[:], func(p *partition) bool { return p.inherited > 0 })
+	im, err := w.store().Snapshot(w.t.Context())
+	must(err)
+	return !known && (im.Topics[t.id].FirstEpochs != nil ||
+		slices.ContainsFunc(t.partitions[:], func(p *partition) bool { return p.inherited > 0 }))
 }
 
 // parseRecords returns the records of each partition.
