@@ -245,6 +245,10 @@ func (s *sustainedRun) startBroker(product, dir, bucket string) (*broker, error)
 
 	settings := []string{"varve.bucket.url=file://" + bucket, "varve.metadata.standby.lag.ms=0",
 		"remote.log.manager.task.interval.ms=1000", "varve.console.local.enable=true", "varve.api.erase.enable=true"}
+	if s.load.beside != nil {
+		// No broker reaches this limit, but with one it defers no compression: history is stored as it ends up.
+		settings = append(settings, "remote.log.manager.copy.max.bytes.per.second=10000000000")
+	}
 	if s.quick && s.load.beside != nil { // each cache holds half of the history, as in the long form
 		settings = append(settings, fmt.Sprint("varve.tier.cache.bytes=", s.historyBytes()/2),
 			fmt.Sprint("varve.tier.cache.memory.bytes=", s.historyBytes()/2))
