@@ -10,6 +10,7 @@ import (
 	"github.com/klauspost/compress/zstd"
 
 	"varve/internal/base/cpu"
+	"varve/internal/base/cpu/yield"
 	"varve/internal/bucket/objstore"
 )
 
@@ -45,7 +46,8 @@ var errFrame = fmt.Errorf("%w: a compressed frame is damaged or cut short", objs
 
 // encodeFrame returns a header and the frame of content, in the memory of buf.
 func encodeFrame(buf, content []byte) []byte {
-	out := encoder().EncodeAll(content, append(buf[:0], make([]byte, frameHeaderBytes)...))
+	out := append(buf[:0], make([]byte, frameHeaderBytes)...)
+	yield.During(func() { out = encoder().EncodeAll(content, out) })
 	putFrameHeader(out, nil, len(content))
 	return out
 }
@@ -77,7 +79,9 @@ func decodeFrame(content, frame []byte) error {
 	if crc32.Checksum(frame[12:], objstore.Castagnoli) != binary.BigEndian.Uint32(frame[8:]) {
 		return errFrame
 	}
-	out, err := decoder().DecodeAll(frame[frameHeaderBytes:], content[:0])
+	var out []byte
+	var err error
+	yield.During(func() { out, err = decoder().DecodeAll(frame[frameHeaderBytes:], content[:0]) })
 	if err != nil || len(out) != len(content) {
 		return errFrame
 	}

@@ -1,0 +1,7 @@
+//go:build !linux
+
+package yield
+
+import "time"
+
+func setSlice(time.Duration) {}
