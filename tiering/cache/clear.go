@@ -29,7 +29,7 @@ func (d *Disk) ClearUnpinned() error {
 
 	d.mu.Lock()
 	d.mu.files = lru.List[Key, int64]{}
-	d.mu.seen = lru.List[Key, struct{}]{}
+	d.mu.seen = lru.List[Key, int64]{}
 	d.mu.Unlock()
 
 	entries, err := d.fs.ReadDir(d.dir)

@@ -78,8 +78,9 @@ type Disk struct {
 
 	mu struct {
 		sync.Mutex
-		files lru.List[Key, int64] // lengths, which are the weights
-		seen  lru.List[Key, struct{}]
+		files   lru.List[Key, int64] // lengths, which are the weights
+		seen    lru.List[Key, int64] // offered at the time
+		offered int64                // bytes of all chunks that the bucket has brought
 
 		pins        map[Key]pin
 		pinnedBytes int64
@@ -214,8 +215,14 @@ func (d *Disk) warnDamaged(path string, err error) {
 
 // Offer notes that the bucket has brought a chunk, and keeps the chunk the second time. data may
 // not be changed afterwards.
-func (d *Disk) Offer(k Key, data []byte) {
-	if d == nil || !d.admit(k, int64(len(data))) {
+func (d *Disk) Offer(k Key, data []byte) { d.offer(k, data, false) }
+
+// OfferReplayed is Offer for a chunk of a consumer that reads in order. It is kept only if the bucket has brought less
+// than the cache's capacity since the last time. A longer replay would push out its own chunks before it comes back.
+func (d *Disk) OfferReplayed(k Key, data []byte) { d.offer(k, data, true) }
+
+func (d *Disk) offer(k Key, data []byte, replayed bool) {
+	if d == nil || !d.admit(k, int64(len(data)), replayed) {
 		return
 	}
 
@@ -229,7 +236,7 @@ func (d *Disk) Offer(k Key, data []byte) {
 
 // admit notes that a chunk was offered. keep is true if it was offered before, and is not in the
 // cache.
-func (d *Disk) admit(k Key, size int64) (keep bool) {
+func (d *Disk) admit(k Key, size int64, replayed bool) (keep bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if _, pinned := d.mu.pins[k]; pinned || size > d.capacity || d.mu.files.Has(k) {
@@ -238,15 +245,15 @@ func (d *Disk) admit(k Key, size int64) (keep bool) {
 
 	// The first time a chunk is only noted. Otherwise one replay of a topic would push
 	// out the chunks for which others come back.
-	if _, ok := d.mu.seen.Get(k); ok {
-		return true
-	}
+	d.mu.offered += size
+	before, seen := d.mu.seen.Get(k)
+	keep = seen && (!replayed || d.mu.offered-before <= d.capacity)
 
-	d.mu.seen.Put(k, struct{}{}, 1)
+	d.mu.seen.Put(k, d.mu.offered, 1)
 	if d.mu.seen.Len() > maxSeen {
 		d.mu.seen.Evict()
 	}
-	return false
+	return keep
 }
 
 // write writes what was admitted, one file after the other, and leaves the disk to others half of the time.

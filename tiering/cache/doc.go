@@ -8,6 +8,9 @@
 // checksum of the chunk table, which every read checks, and removed. The least recently used go
 // first; after a restart the order is that of writing.
 //
+// A replay that is longer than the cache writes nothing either when it is repeated, unless another reader follows it
+// within the cache's capacity.
+//
 // Up to half of the capacity may be pinned. Such files are synced, belong to a partition, and are never evicted.
 //
 // The directory is the cache's own and may be deleted while the broker is stopped.

@@ -46,15 +46,16 @@ func (r *Reader) startLoad(p Place, c class, seek bool) (<-chan struct{}, error)
 		if seek && l.others < busyLoads {
 			ranges = seekRanges
 		}
-		data, err := r.fetch(p, ranges)
+		data, err := r.fetch(p, ranges, c != classSearch && !seek)
 		r.chunks.complete(l, data)
 		r.chunkGets.end(key, err)
 	})
 	return wait, nil
 }
 
-// fetch returns the checked bytes of a chunk, from the disk cache or by so many GETs.
-func (r *Reader) fetch(p Place, ranges int) ([]byte, error) {
+// fetch returns the checked bytes of a chunk, from the disk cache or by so many GETs. replayed says that it is for
+// a consumer that reads in order.
+func (r *Reader) fetch(p Place, ranges int, replayed bool) ([]byte, error) {
 	row, key := p.Row(), p.key()
 	if data := r.fromDisk(p); data != nil {
 		r.metrics.diskHits.Inc()
@@ -72,7 +73,12 @@ func (r *Reader) fetch(p Place, ranges int) ([]byte, error) {
 		r.metrics.corrupt.Inc()
 		return nil, r.failed(row, err)
 	}
-	r.cfg.Disk.Offer(key, data)
+
+	if replayed {
+		r.cfg.Disk.OfferReplayed(key, data)
+	} else {
+		r.cfg.Disk.Offer(key, data)
+	}
 	return data, nil
 }
 
