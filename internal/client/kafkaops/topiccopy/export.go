@@ -37,7 +37,7 @@ func Export(ctx context.Context, topic Topic, starts StartOffsets, to Exporter, 
 	if err != nil {
 		return nil, err
 	}
-	settings, err := topic.settings(ctx, inherited...)
+	settings, _, err := topic.inheritedSettings(ctx)
 	if err != nil {
 		return nil, err
 	}

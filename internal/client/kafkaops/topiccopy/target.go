@@ -19,11 +19,12 @@ const (
 	timestampType   = "message.timestamp.type"
 	cleanupPolicy   = "cleanup.policy"
 	retentionMs     = "retention.ms"
+	retentionBytes  = "retention.bytes"
 	maxMessageBytes = "max.message.bytes"
 )
 
 // inherited are the settings without which a new target might refuse or drop records that the source has.
-var inherited = []string{cleanupPolicy, retentionMs, "retention.bytes", maxMessageBytes, "min.compaction.lag.ms",
+var inherited = []string{cleanupPolicy, retentionMs, retentionBytes, maxMessageBytes, "min.compaction.lag.ms",
 	"delete.retention.ms"}
 
 // findTarget returns the partitions of the target, none if it does not exist, or why it cannot hold a copy.
@@ -98,11 +99,6 @@ func (o Options) createTarget(ctx context.Context, from source) ([]kafkaops.Part
 			kafkaops.Reason(kafkaops.WithMessage(err, created.ErrMessage)))
 	}
 
-	if _, known := wanted[retentionMs]; !known && o.File == nil {
-		o.Note(fmt.Sprintf("the source does not tell its %s: topic %s has that of its own cluster, which may remove "+
-			"old records at once", retentionMs, name))
-	}
-
 	targets := make([]kafkaops.PartitionInfo, len(from.partitions))
 	for i := range targets {
 		targets[i] = kafkaops.PartitionInfo{PartitionName: kafkaops.PartitionName{Topic: name, Partition: int32(i)},
@@ -125,5 +121,25 @@ func (o Options) settingsOfNewTarget(ctx context.Context) (map[string]string, er
 	if o.File != nil {
 		return o.File.fittingSettings(o.Note), nil
 	}
-	return o.Source.settings(ctx, inherited...)
+	settings, untold, err := o.Source.inheritedSettings(ctx)
+	if len(untold) > 0 {
+		o.Note(fmt.Sprintf("the source does not tell its %s: topic %s gets -1, which removes no records",
+			strings.Join(untold, " and "), o.Target.Name))
+	}
+	return settings, err
+}
+
+// inheritedSettings returns those of a new target. It has no limit of retention where t tells none, as a bucket may:
+// the default of the target's cluster could remove the copies at once.
+func (t Topic) inheritedSettings(ctx context.Context) (settings map[string]string, untold []string, err error) {
+	if settings, err = t.settings(ctx, inherited...); err != nil {
+		return nil, nil, err
+	}
+	for _, name := range []string{retentionMs, retentionBytes} {
+		if _, isTold := settings[name]; !isTold {
+			settings[name] = "-1"
+			untold = append(untold, name)
+		}
+	}
+	return settings, untold, nil
 }
