@@ -3,6 +3,7 @@ package restore
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"log/slog"
@@ -59,7 +60,7 @@ type View struct {
 	DamagedTails []string  // keys
 	// Missing are the live segments whose records were not found.
 	Missing []metadata.RemoteSegment
-	// Halves are the later uploads of which the bucket has one object. They may be under way.
+	// Halves are the later uploads whose index the bucket lacks. They may be under way.
 	Halves []metadata.RemoteSegment
 }
 
@@ -268,12 +269,29 @@ func (b *viewBuilder) finish(ctx context.Context) (err error) {
 		raiseEnd(t.TopicPartition, t.Shipped)
 	}
 	for _, l := range b.differences.LeftAlone {
-		switch s := l.Segment; {
-		case l.Why == backup.Unreadable && s.LogBytes == 0:
-			v.Halves = append(v.Halves, s)
-		case l.Why == backup.Unreadable:
-			raiseEnd(s.TopicPartition, s.EndOffset)
+		if l.Why != backup.Unreadable {
+			continue
+		}
+		switch underWay, err := b.mayBeUnderWay(ctx, &l.Segment); {
+		case err != nil:
+			return err
+		case underWay:
+			v.Halves = append(v.Halves, l.Segment)
+		default:
+			raiseEnd(l.Segment.TopicPartition, l.Segment.EndOffset)
 		}
 	}
 	return nil
+}
+
+// mayBeUnderWay reports whether an unreadable upload lacks only its index, which is stored last.
+func (b *viewBuilder) mayBeUnderWay(ctx context.Context, s *metadata.RemoteSegment) (bool, error) {
+	if s.LogBytes > 0 { // both objects were listed
+		return false, nil
+	}
+	_, err := b.Bucket.Stat(ctx, tiering.LogKey(s))
+	if errors.Is(err, tiering.ErrNotFound) {
+		return false, nil
+	}
+	return err == nil, err
 }
