@@ -107,6 +107,8 @@ func TestRunsForDifferentPartitionsShareACopy(t *testing.T) {
 			t.Errorf("partition %d of the copy has %q, want %q: %v", partition, got, want, err)
 		}
 	}
+	testcli.MustSay(t, "retention.ms -1", "topic", "describe", "copied", "--brokers", target.Bootstrap())
+	testcli.MustSay(t, `"retention.ms":"-1"`, "topic", "copy", "orders", "--to-file", "-", "--bucket", c.BucketURL())
 	c.refuse("topic copy orders --to-file - -p 2", "the source's last one is 1")
 }
 
@@ -138,6 +140,15 @@ func TestAGapFailsTheCommand(t *testing.T) {
 	c.refuse("topic describe orders", "orders-0: the bucket lacks offsets 1 to 1")
 	c.expect("-o 4:5", "e")
 	c.expect("-o 6:end", "g")
+
+	// Of the last segment, only an upload that is under way leaves the log alone, and only a loss the index.
+	lastLog, lastIndex := c.object(6, "log"), c.object(6, "idx")
+	testcli.Check(t, os.Rename(lastIndex, filepath.Join(c.BucketDir(), "aside")))
+	if stderr := c.expect("-o 4:end", "e"); !strings.Contains(stderr, "the upload of offsets 6 to 6 is under way") {
+		t.Errorf("of a log without an index it says %q", stderr)
+	}
+	testcli.Check(t, errors.Join(os.Rename(filepath.Join(c.BucketDir(), "aside"), lastIndex), os.Remove(lastLog)))
+	c.refuse("topic consume orders -o 4:end", "orders-0: the bucket lacks offsets 5 to 6")
 }
 
 func TestRemovalsAfterTheBackupCount(t *testing.T) {
@@ -199,6 +210,7 @@ func TestATransactionIsOpenUntilTheBucketHasAllOfIt(t *testing.T) {
 	c.ship(0, 0)
 	c.expect("-p 0", "a x z")
 	c.expect("-p 0 --read-committed", "a")
+	c.refuse("topic copy orders --to-file - -p 0", "the copy is incomplete")
 
 	testcli.Check(t, producer.EndTransaction(t.Context(), kgo.TryCommit))
 	c.ends[0]++
@@ -207,8 +219,26 @@ func TestATransactionIsOpenUntilTheBucketHasAllOfIt(t *testing.T) {
 	if stderr := c.expect("-p 0 --read-committed", "a"); !strings.Contains(stderr, "offsets 1 to 3 are left out") {
 		t.Errorf("of a transaction that lacks a part it says %q", stderr)
 	}
+	c.expect("--read-committed --skip-open-transactions", "a b z")
 	c.ship(1, 0)
 	c.expect("--read-committed", "a b x y z")
+
+	// If the cluster is gone, a transaction stays open.
+	testcli.Check(t, producer.BeginTransaction())
+	c.writeBy(producer, 0, "open")
+	c.write(0, "behind")
+	c.ship(0, 0)
+	if stderr := c.expect("-p 0 --read-committed", "a x z"); !strings.Contains(stderr, "--skip-open-transactions") {
+		t.Errorf("of an open transaction it says %q", stderr)
+	}
+	stderr := c.expect("-p 0 --read-committed --skip-open-transactions", "a behind x z")
+	if !strings.Contains(stderr, "orders-0: the open transactions from offset 4 on count as aborted") {
+		t.Errorf("of a skipped transaction it says %q", stderr)
+	}
+	out, _, err := c.read("topic copy orders --to-file - --skip-open-transactions")
+	if err != nil || !strings.Contains(out, `"behind"`) || strings.Contains(out, `"open"`) {
+		t.Errorf("the copy has %s: %v", out, err)
+	}
 }
 
 func TestRefusals(t *testing.T) {
@@ -226,6 +256,7 @@ func TestRefusals(t *testing.T) {
 		"topic consume orders -o end":                        "does not wait for new records",
 		"topic list --brokers " + c.Address(1):               "leave out --brokers",
 		"topic copy orders b --from-brokers " + c.Address(1): "leave out --from-brokers",
+		"topic consume orders --skip-open-transactions":      "give --read-committed",
 		"topic consume local":                                "keep its records from the bucket",
 		"topic consume other":                                "other",
 		"topic list --bucket-source file://" + t.TempDir():   "--bucket-source",

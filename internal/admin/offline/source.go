@@ -27,13 +27,15 @@ const (
 	// maxAttempts is in how many states of the metadata a read has to fail before it is given up. The second may have
 	// been read while the cluster was replacing the object.
 	maxAttempts = 3
-	// outagePause comes before the next attempt if the store has not responded.
-	outagePause = time.Second
+	// retryPause comes before the next attempt if the store has not responded, or an object may be on its way.
+	retryPause = time.Second
 )
 
 // Config says what a Source has.
 type Config struct {
 	restore.ViewOptions
+	// SkipsOpen takes open transactions for aborted, as a restore does. It is for a cluster that is gone.
+	SkipsOpen bool
 	// Note gets lines for people. It may be called concurrently.
 	Note func(text string)
 }
@@ -70,7 +72,7 @@ type attempt struct {
 
 // Open reads the metadata, and notes how old it is. ctx also bounds the Source, which the caller closes.
 func Open(ctx context.Context, cfg Config) (*Source, error) {
-	first, err := load(ctx, cfg.ViewOptions)
+	first, err := load(ctx, cfg)
 	if err != nil {
 		return nil, err
 	}
@@ -94,7 +96,23 @@ func Open(ctx context.Context, cfg Config) (*Source, error) {
 				s.label(half.TopicPartition), l.end, textfmt.OffsetRange(half.BaseOffset, half.EndOffset)))
 		}
 	}
+	for _, tp := range inOrder(s.image, s.logs) {
+		if l := s.logs[tp]; l.firstOpen < l.stable {
+			cfg.Note(fmt.Sprintf("%s: the open transactions from offset %d on count as aborted", s.label(tp),
+				l.firstOpen))
+		}
+	}
 	return s, nil
+}
+
+// EndsAtOpenTransaction reports whether a reader of committed records stops before the end of a chosen partition.
+func (s *Source) EndsAtOpenTransaction() bool {
+	for _, l := range s.logs {
+		if l.stable < l.end {
+			return true
+		}
+	}
+	return false
 }
 
 func withAge(at time.Time) string {
@@ -149,14 +167,34 @@ func (s *Source) isTiered(t *metadata.Topic) bool {
 }
 
 // Gaps returns an error that names the offsets which the bucket is known to lack in the chosen partitions, or nil.
+// It looks twice, because the objects of a running cluster arrive in any order.
 func (s *Source) Gaps() error {
-	var gaps []error
-	for _, tp := range inOrder(s.image, s.logs) {
-		for _, gap := range slices.Concat(s.logs[tp].holes, s.logs[tp].missing) {
-			gaps = append(gaps, fmt.Errorf("%s: %w", s.label(tp), gap))
-		}
+	gaps, used := s.lastingGaps()
+	if len(gaps) == 0 {
+		return s.Doubts()
+	}
+
+	if used.mayGetTails() {
+		wait.Sleep(s.ctx, retryPause)
+	}
+	if s.reload(used) == nil { // otherwise the first look counts
+		gaps, _ = s.lastingGaps()
 	}
 	return errors.Join(append(gaps, s.Doubts())...)
+}
+
+// lastingGaps returns those of the first state that the current one has, too.
+func (s *Source) lastingGaps() (gaps []error, current *state) {
+	s.swapping.RLock()
+	defer s.swapping.RUnlock()
+	for _, tp := range inOrder(s.image, s.logs) {
+		for _, gap := range s.logs[tp].gaps() {
+			if now := s.current.logs[tp]; now == nil || now.lacksSomeOf(gap) {
+				gaps = append(gaps, fmt.Errorf("%s: %w", s.label(tp), gap))
+			}
+		}
+	}
+	return gaps, s.current
 }
 
 // Doubts returns an error if the chosen partitions may have later records than a Source knows of.
@@ -194,8 +232,9 @@ func (s *Source) read(tp metadata.TopicPartition, offset int64, do func(*state) 
 		if s.noteFailure(tp, offset, used) >= maxAttempts || errors.Is(err, errRemoved) {
 			return s.giveUp(tp, err)
 		}
-		if errors.Is(err, objstore.ErrUnavailable) {
-			wait.Sleep(s.ctx, outagePause)
+		_, isGap := errors.AsType[gap](err)
+		if errors.Is(err, objstore.ErrUnavailable) || isGap && used.mayGetTails() {
+			wait.Sleep(s.ctx, retryPause)
 		}
 		if failed := s.reload(used); failed != nil {
 			return s.giveUp(tp, fmt.Errorf("%w; reading the metadata again: %w", err, failed))
@@ -241,7 +280,7 @@ func (s *Source) reload(outdated *state) error {
 	if s.current != outdated {
 		return nil
 	}
-	next, err := load(s.ctx, s.cfg.ViewOptions)
+	next, err := load(s.ctx, s.cfg)
 	if err != nil {
 		return err
 	}

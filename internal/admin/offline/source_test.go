@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"net"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -108,6 +109,41 @@ func TestAReadGoesOnWhenObjectsAreReplaced(t *testing.T) {
 	}
 	if n := store.loads.Load(); n != 2 {
 		t.Errorf("the metadata was read %d times, want 2", n)
+	}
+}
+
+func TestATailObjectThatIsLateIsNoGap(t *testing.T) {
+	t.Parallel()
+	c := start(t)
+	tails := func() []string {
+		paths, err := filepath.Glob(filepath.Join(c.BucketDir(), "tail", "*", "*", "*"))
+		testcli.Check(t, err)
+		return paths
+	}
+	c.write(0, "a")
+	c.ship(0, 0)
+	early := tails()
+	c.write(0, "b")
+	c.ship(0, 0)
+	aside := map[string]string{}
+	for _, path := range tails()[len(early):] {
+		aside[path] = filepath.Join(t.TempDir(), "late")
+	}
+	c.write(0, "c")
+	c.ship(0, 0)
+
+	for path, other := range aside {
+		testcli.Check(t, os.Rename(path, other))
+	}
+	source, _ := c.open()
+	if err := source.Gaps(); err == nil || !strings.Contains(err.Error(), "lacks offsets 1 to 2") {
+		t.Errorf("without a tail object: %v", err)
+	}
+	for path, other := range aside {
+		testcli.Check(t, os.Rename(other, path))
+	}
+	if err := source.Gaps(); err != nil {
+		t.Errorf("after it has arrived: %v", err)
 	}
 }
 

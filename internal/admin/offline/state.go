@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"varve/commitlog"
 	"varve/internal/admin/restore"
@@ -20,6 +21,8 @@ const (
 	cacheBytes = 256 << 20
 	// rowsAtOnce are listed at a time.
 	rowsAtOnce = 1000
+	// tailDelay is how long after a tail object an earlier one may still arrive.
+	tailDelay = time.Minute
 )
 
 // A state is one reading of the metadata. It never changes.
@@ -38,7 +41,8 @@ type log struct {
 	missing            []gap // segments whose objects were not found
 	bytes              int64 // of its own objects
 
-	aborted []commitlog.AbortedTxn // whose markers the bucket lacks
+	firstOpen int64                  // where the first open transaction begins, or the end
+	aborted   []commitlog.AbortedTxn // whose markers the bucket lacks, with the open ones
 	// unknown are the last offsets if nothing says which transactions are open there; unknownErr says why.
 	unknown    span
 	unknownErr error
@@ -55,8 +59,8 @@ func (g gap) Error() string { return "the bucket lacks offsets " + textfmt.Offse
 // errRemoved is no gap, and no later state has the records.
 var errRemoved = errors.New("the cluster has removed them meanwhile")
 
-func load(ctx context.Context, o restore.ViewOptions) (*state, error) {
-	v, err := restore.ReadView(ctx, o)
+func load(ctx context.Context, cfg Config) (*state, error) {
+	v, err := restore.ReadView(ctx, cfg.ViewOptions)
 	if err != nil {
 		return nil, err
 	}
@@ -75,14 +79,22 @@ func load(ctx context.Context, o restore.ViewOptions) (*state, error) {
 		}
 	}
 
-	if o.Committed {
+	if cfg.Committed {
 		if err := s.decideTransactions(ctx); err != nil {
 			s.close()
 			return nil, err
 		}
 	}
+	if !cfg.SkipsOpen {
+		for _, l := range s.logs {
+			l.stable = l.firstOpen
+		}
+	}
 	return s, nil
 }
+
+// mayGetTails reports whether a gap may be a tail object that is still on its way.
+func (s *state) mayGetTails() bool { return time.Since(s.view.ShippedAt) < tailDelay }
 
 func (s *state) close() {
 	s.reader.Close()
@@ -121,7 +133,7 @@ func (s *state) measure(ctx context.Context, tp metadata.TopicPartition) (*log, 
 	}
 
 	l.end = max(next, s.view.Ends[tp])
-	l.stable = l.end
+	l.stable, l.firstOpen = l.end, l.end
 	l.addHole(gap{next, l.end}, accepted)
 	return l, nil
 }
@@ -137,6 +149,13 @@ func (l *log) addHole(g gap, accepted []metadata.RemoteSegment) {
 	if g.from < g.to {
 		l.holes = append(l.holes, g)
 	}
+}
+
+func (l *log) gaps() []gap { return slices.Concat(l.holes, l.missing) }
+
+func (l *log) lacksSomeOf(g gap) bool {
+	overlaps := func(own gap) bool { return own.from < g.to && g.from < own.to }
+	return l.end < g.to || slices.ContainsFunc(l.gaps(), overlaps)
 }
 
 // logAt returns the log of tp, or why it does not have an offset that an earlier state had.

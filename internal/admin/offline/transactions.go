@@ -17,6 +17,7 @@ import (
 
 // A restore aborts a transaction that is undecided, or of which the bucket has only a part. Here it counts as open:
 // its cluster may run, and a reader that had passed over its records would never come back for them.
+// With Config.SkipsOpen, readers go on behind it.
 
 const (
 	indexesAtOnce = 32
@@ -106,7 +107,13 @@ func (s *state) stopAtPartial(ctx context.Context, tp metadata.TopicPartition) e
 	return nil
 }
 
-func (l *log) stopAt(offset int64) { l.stable = max(min(l.stable, offset), l.start) }
+func (l *log) stopAt(offset int64) { l.firstOpen = max(min(l.firstOpen, offset), l.start) }
+
+// abort hides the records of a transaction without a marker from readers who get there.
+func (l *log) abort(t metadata.CutTransaction) {
+	l.aborted = append(l.aborted,
+		commitlog.AbortedTxn{ProducerID: t.Producer.ID, FirstOffset: t.First, LastOffset: l.end - 1})
+}
 
 // decide deals with the transactions that have no marker.
 func (s *state) decide(ctx context.Context, open []metadata.CutTransaction) error {
@@ -125,11 +132,12 @@ func (s *state) decide(ctx context.Context, open []metadata.CutTransaction) erro
 		case t.Outcome == metadata.Committed:
 		case isPartial[t.Producer.ID]:
 			l.stopAt(t.First)
+			l.abort(t)
 		case t.Outcome == metadata.Aborted:
-			l.aborted = append(l.aborted,
-				commitlog.AbortedTxn{ProducerID: t.Producer.ID, FirstOffset: t.First, LastOffset: l.end - 1})
+			l.abort(t)
 		case row == nil || !txnrow.ProvesCommit(row, t.Producer):
 			l.stopAt(t.First)
+			l.abort(t)
 		}
 	}
 	return nil

@@ -26,6 +26,8 @@ import (
 // reloadTimeout is how long a client waits for a response, before which the bucket's metadata may be read again.
 const reloadTimeout = 15 * time.Minute
 
+const skipOpenFlag = "skip-open-transactions"
+
 // A Purpose is what a command needs of the topics that it reads from a bucket.
 type Purpose int
 
@@ -57,6 +59,12 @@ func (f *Flags) AddBucketFlags(cmd *cobra.Command) {
 		"with --bucket of a clone: the URL of the bucket that it was cloned from")
 }
 
+// AddSkipOpenFlag adds to the flags of a bucket one for commands that read committed records.
+func (f *Flags) AddSkipOpenFlag(cmd *cobra.Command) {
+	cmd.Flags().BoolVar(&f.SkipsOpen, skipOpenFlag, false,
+		"with --bucket of a cluster that is gone: take open transactions for aborted, and read on behind them")
+}
+
 // CheckBucketFlags returns an error if a flag of a bucket is empty, or if --bucket comes with a flag of these names.
 func (f *Flags) CheckBucketFlags(cmd *cobra.Command, excluded ...string) error {
 	flags := cmd.Flags()
@@ -65,6 +73,8 @@ func (f *Flags) CheckBucketFlags(cmd *cobra.Command, excluded ...string) error {
 		return errors.New("--bucket is empty: give a URL, as in s3://bucket/prefix")
 	case f.Bucket == "" && flags.Changed("bucket-source"):
 		return errors.New("--bucket-source is for the bucket of a clone: give --bucket, too")
+	case f.Bucket == "" && f.SkipsOpen:
+		return fmt.Errorf("--%s is for the bucket of a cluster that is gone: give --bucket, too", skipOpenFlag)
 	case f.Bucket == "":
 		return nil
 	}
@@ -90,6 +100,9 @@ func (f *Flags) WithBucket(cmd *cobra.Command, wanted Selection, do func() error
 	if f.Bucket == "" {
 		return do()
 	}
+	if f.SkipsOpen && wanted.Purpose != ForCommittedRecords {
+		return fmt.Errorf("--%s is for committed records: give --read-committed, too", skipOpenFlag)
+	}
 
 	source, err := f.openBucket(cmd, wanted)
 	if err != nil {
@@ -104,6 +117,10 @@ func (f *Flags) WithBucket(cmd *cobra.Command, wanted Selection, do func() error
 	}
 	if err := source.CheckTiered(); err != nil {
 		return err
+	}
+	if source.EndsAtOpenTransaction() {
+		cmd.PrintErrf("note: if the cluster is gone, its open transactions never end: --%s reads on behind them\n",
+			skipOpenFlag)
 	}
 	return outcomeOf(do(), source)
 }
@@ -127,7 +144,7 @@ func (f *Flags) openBucket(cmd *cobra.Command, wanted Selection) (*offline.Sourc
 	if err != nil {
 		return nil, err
 	}
-	return offline.Open(cmd.Context(), offline.Config{
+	return offline.Open(cmd.Context(), offline.Config{SkipsOpen: f.SkipsOpen,
 		ViewOptions: restore.ViewOptions{Bucket: bucket, Topics: wanted.Topics, Partitions: wanted.Partitions,
 			Committed: wanted.Purpose == ForCommittedRecords, Log: logging.NewWriter(cmd.ErrOrStderr())},
 		Note: func(text string) { cmd.PrintErrln("note:", textfmt.Printable(text)) }})

@@ -31,6 +31,7 @@ type Flags struct {
 
 	Bucket       string // URL; see WithBucket
 	BucketSource string // URL, if Bucket is that of a clone
+	SkipsOpen    bool   // open transactions in Bucket count as aborted
 
 	IgnoresCurrent   bool // only a profile that is named counts
 	UsesAdmin        bool // the command runs admin operations, so VARVE_ADMIN_URL turns off the current profile

@@ -114,6 +114,7 @@ func topicConsumeCommand() *cobra.Command {
 	c.AddFlags(cmd)
 	c.AddRegistryFlag(cmd)
 	c.AddBucketFlags(cmd)
+	c.AddSkipOpenFlag(cmd)
 	c.OnlyReadsSchemas = true
 	c.decoding.addFlag(cmd)
 	flags := cmd.Flags()

@@ -56,6 +56,7 @@ func topicCopyCommand() *cobra.Command {
 	o.from.addFlags(cmd)
 	o.to.addFlags(cmd)
 	o.bucket.AddBucketFlags(cmd)
+	o.bucket.AddSkipOpenFlag(cmd)
 	flags := cmd.Flags()
 	flags.Int32SliceVarP(&o.partitions, "partitions", "p", nil, "copy only these partitions")
 	flags.StringArrayVar(&o.from.files, "from-file", nil, "import this file, in place of SOURCE; -: standard input")
