@@ -21,10 +21,10 @@ func Choose(ctx context.Context, bucket tiering.Bucket, until time.Time, log *sl
 	})
 }
 
-// UseNewest calls use with the newest checkpoint, and again with the one before while use finds one damaged. log
-// names those.
-func UseNewest(ctx context.Context, bucket tiering.Bucket, log *slog.Logger, use func(*Checkpoint) error) error {
-	_, err := useNewest(ctx, bucket, time.Time{}, warnOfDamage(log), use)
+// UseNewest calls use with the newest checkpoint, and again with the one before while use finds one damaged. It
+// calls damaged for each of those.
+func UseNewest(ctx context.Context, bucket tiering.Bucket, damaged func(error), use func(*Checkpoint) error) error {
+	_, err := useNewest(ctx, bucket, time.Time{}, damaged, use)
 	return err
 }
 

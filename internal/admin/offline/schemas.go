@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 
+	"varve/internal/base/textfmt"
 	"varve/internal/registry"
 	"varve/internal/registry/catalog"
 	"varve/internal/registry/changelog"
@@ -17,8 +18,9 @@ func (s *Source) Registry(ctx context.Context) (*registry.Service, error) {
 	if err != nil {
 		return nil, fmt.Errorf("reading the schemas in the bucket: %w", err)
 	}
-	for _, key := range lost {
-		s.cfg.Note(key + " is missing or damaged: records with its schema cannot be decoded")
+	if len(lost) > 0 {
+		s.noteDoubt(fmt.Errorf("some records may not be decoded, because schemas are missing or damaged: %s. "+
+			"--use-schema-registry=none needs no schemas", textfmt.SomeNames(lost)))
 	}
 	return registry.New(registry.Config{Log: fixedLog{state}, Parse: formats.Parse}), nil
 }

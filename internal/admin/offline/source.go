@@ -9,8 +9,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
-	"slices"
 	"sync"
 	"time"
 
@@ -46,7 +44,7 @@ type Source struct {
 	image    *metadata.Image
 	settings *config.Broker                   // as far as the bucket tells them
 	logs     map[metadata.TopicPartition]*log // as they were at first
-	damaged  []string                         // tail objects
+	doubts   []string                         // of the first state
 
 	ctx     context.Context
 	cancel  context.CancelFunc
@@ -59,6 +57,7 @@ type Source struct {
 	mu struct {
 		sync.Mutex
 		attempts map[metadata.TopicPartition]*attempt
+		doubts   []error // that the command has come upon
 	}
 }
 
@@ -77,7 +76,7 @@ func Open(ctx context.Context, cfg Config) (*Source, error) {
 		return nil, err
 	}
 	v := first.view
-	s := &Source{cfg: cfg, image: v.Image, logs: first.logs, damaged: v.DamagedTails, current: first}
+	s := &Source{cfg: cfg, image: v.Image, logs: first.logs, doubts: first.doubts(), current: first}
 	s.ctx, s.cancel = context.WithCancel(ctx)
 	s.mu.attempts = map[metadata.TopicPartition]*attempt{}
 	if s.settings, err = knownSettings(v.Image); err != nil {
@@ -140,70 +139,6 @@ func inOrder[T any](im *metadata.Image, m map[metadata.TopicPartition]T) (all []
 		}
 	}
 	return all
-}
-
-// CheckTiered returns an error if the settings of a chosen topic keep its records from the bucket. Of one that had
-// other settings before, it notes that.
-func (s *Source) CheckTiered() error {
-	hasRecords := map[string]bool{}
-	for tp, l := range s.logs {
-		if t := s.image.Topics[tp.TopicID]; !s.isTiered(t) {
-			hasRecords[t.Name] = hasRecords[t.Name] || l.hasSegments
-		}
-	}
-	for _, name := range slices.Sorted(maps.Keys(hasRecords)) {
-		if !hasRecords[name] {
-			return fmt.Errorf("the settings of topic %s keep its records from the bucket: read it through brokers",
-				name)
-		}
-		s.cfg.Note(fmt.Sprintf("topic %s is not uploaded any more: only brokers have its later records", name))
-	}
-	return nil
-}
-
-func (s *Source) isTiered(t *metadata.Topic) bool {
-	settings := s.settings.Topic(t.Configs)
-	return settings.InBucket() && !settings.RemoteCopyDisabled && !t.IsInternal()
-}
-
-// Gaps returns an error that names the offsets which the bucket is known to lack in the chosen partitions, or nil.
-// It looks twice, because the objects of a running cluster arrive in any order.
-func (s *Source) Gaps() error {
-	gaps, used := s.lastingGaps()
-	if len(gaps) == 0 {
-		return s.Doubts()
-	}
-
-	if used.mayGetTails() {
-		wait.Sleep(s.ctx, retryPause)
-	}
-	if s.reload(used) == nil { // otherwise the first look counts
-		gaps, _ = s.lastingGaps()
-	}
-	return errors.Join(append(gaps, s.Doubts())...)
-}
-
-// lastingGaps returns those of the first state that the current one has, too.
-func (s *Source) lastingGaps() (gaps []error, current *state) {
-	s.swapping.RLock()
-	defer s.swapping.RUnlock()
-	for _, tp := range inOrder(s.image, s.logs) {
-		for _, gap := range s.logs[tp].gaps() {
-			if now := s.current.logs[tp]; now == nil || now.lacksSomeOf(gap) {
-				gaps = append(gaps, fmt.Errorf("%s: %w", s.label(tp), gap))
-			}
-		}
-	}
-	return gaps, s.current
-}
-
-// Doubts returns an error if the chosen partitions may have later records than a Source knows of.
-func (s *Source) Doubts() error {
-	if len(s.damaged) == 0 || len(s.logs) == 0 {
-		return nil
-	}
-	return fmt.Errorf("the last records of any partition may be missing, because tail objects are damaged or "+
-		"archived: %s", textfmt.SomeNames(s.damaged))
 }
 
 // Failures returns why reads have been given up, or nil. Clients have only got an error code.

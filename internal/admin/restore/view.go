@@ -55,9 +55,12 @@ type View struct {
 	// Recovery says which committed transactions the bucket has only a part of.
 	Recovery *commits.Recovery
 
-	BackupAt     time.Time
-	ShippedAt    time.Time // of the newest tail object; zero: there is none
-	DamagedTails []string  // keys
+	BackupAt  time.Time
+	ShippedAt time.Time // of the newest tail object; zero: there is none
+	// DamagedBackup is why the newest backup was not used; nil: it was.
+	DamagedBackup error
+	// LostTails are keys of tail objects that are damaged, archived or missing. A missing one may be on its way.
+	LostTails []string
 	// Missing are the live segments whose records were not found.
 	Missing []metadata.RemoteSegment
 	// Halves are the later uploads whose index the bucket lacks. They may be under way.
@@ -77,11 +80,18 @@ func ReadView(ctx context.Context, o ViewOptions) (v *View, err error) {
 		return nil, err
 	}
 	o.ScratchDir = cmp.Or(o.ScratchDir, os.TempDir())
-	err = backup.UseNewest(ctx, o.Bucket, o.Log, func(c *backup.Checkpoint) (err error) {
+
+	var damage error
+	noteDamage := func(err error) { damage = cmp.Or(damage, err) }
+	err = backup.UseNewest(ctx, o.Bucket, noteDamage, func(c *backup.Checkpoint) (err error) {
 		v, err = o.read(ctx, c)
 		return err
 	})
-	return v, err
+	if err != nil {
+		return nil, err
+	}
+	v.DamagedBackup = damage
+	return v, nil
 }
 
 func (o ViewOptions) read(ctx context.Context, c *backup.Checkpoint) (*View, error) {
@@ -253,7 +263,9 @@ func (b *viewBuilder) finish(ctx context.Context) (err error) {
 	}
 	v.Recovery = b.shipped.recovery
 	v.ShippedAt = b.shipped.index.Newest()
-	v.DamagedTails = b.shipped.index.Damaged()
+	v.LostTails = slices.Concat(b.shipped.index.Damaged(), b.shipped.index.MissingSince(v.BackupAt))
+	slices.Sort(v.LostTails)
+	v.LostTails = slices.Compact(v.LostTails)
 
 	v.Ends = map[metadata.TopicPartition]int64{}
 	for tp := range b.wanted(v.Image) {
@@ -267,6 +279,9 @@ func (b *viewBuilder) finish(ctx context.Context) (err error) {
 	}
 	for _, t := range b.targets {
 		raiseEnd(t.TopicPartition, t.Shipped)
+	}
+	for tp, end := range b.shipped.index.SummarizedEnds(b.shipped.backup.Rank) {
+		raiseEnd(tp, end)
 	}
 	for _, l := range b.differences.LeftAlone {
 		if l.Why != backup.Unreadable {

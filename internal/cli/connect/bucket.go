@@ -127,13 +127,16 @@ func (f *Flags) WithBucket(cmd *cobra.Command, wanted Selection, do func() error
 
 // outcomeOf returns the error of a command that has read records, and ended with err.
 func outcomeOf(err error, source *offline.Source) error {
-	failures, doubts := source.Failures(), source.Doubts()
-	switch {
-	case err == nil: // a client may have read ahead into a gap
-		return doubts
-	case failures != nil:
-		return buckets.Explain(failures)
-	case doubts != nil: // no exit code may say that a key is absent
+	if err == nil { // a client may have read ahead into a gap
+		return source.Doubts()
+	}
+	if err := source.Failures(); err != nil {
+		return buckets.Explain(err)
+	}
+
+	// No exit code may say that a key is absent.
+	doubts := source.Doubts()
+	if doubts != nil {
 		return errors.Join(errors.New(err.Error()), doubts)
 	}
 	return err

@@ -7,7 +7,6 @@ import (
 	"maps"
 	"slices"
 	"sync"
-	"time"
 
 	"github.com/google/uuid"
 
@@ -54,6 +53,7 @@ type Index struct {
 	logs    map[metadata.TopicPartition]*shippedLog
 	topics  map[metadata.TopicID]*Topic
 	damaged map[string]bool // by key
+	streams map[tail.Stream]*shippedStream
 	objects []*object
 	writers []*writer
 	slices  *spill.Table // by the number of their log
@@ -117,7 +117,7 @@ func ReadIndex(ctx context.Context, cfg Config) (*Index, error) {
 
 func newIndex(cfg Config) *Index {
 	return &Index{cfg: cfg, logs: map[metadata.TopicPartition]*shippedLog{}, topics: map[metadata.TopicID]*Topic{},
-		damaged: map[string]bool{}, slices: cfg.Spill.NewTable(rowBytes)}
+		damaged: map[string]bool{}, streams: map[tail.Stream]*shippedStream{}, slices: cfg.Spill.NewTable(rowBytes)}
 }
 
 // listCurrent returns the objects that count, by stream and sequence.
@@ -211,6 +211,7 @@ func (x *Index) add(at tail.Info, o *tail.Object) {
 		x.addTopic(tail.Topic{ID: id, Name: metadata.DeletedPrefix + id.String()}, Version{rank, o.MetadataVersion})
 	}
 
+	x.addToStream(at, o)
 	in := &object{at, uint32(len(x.objects))}
 	x.objects = append(x.objects, in)
 	for i := range o.Slices {
@@ -223,7 +224,11 @@ func (x *Index) add(at tail.Info, o *tail.Object) {
 			l = &shippedLog{number: uint32(len(x.logs))}
 			x.logs[s.Key()] = l
 		}
-		if leader := x.addLeader(l, rank, s); s.Bytes > 0 {
+		leader := x.addLeader(l, rank, s)
+		if !slices.Contains(leader.streams, at.Stream) {
+			leader.streams = append(leader.streams, at.Stream)
+		}
+		if s.Bytes > 0 {
 			x.topics[s.TopicID].HasRecords = true
 			row := slice{object: in, leader: leader, base: s.BaseOffset, end: s.EndOffset,
 				position: s.Position, bytes: s.Bytes, crc: s.CRC32C}
@@ -282,16 +287,6 @@ func (x *Index) LastLeader(tp metadata.TopicPartition) *Leader {
 		return &l.leaders[0].Leader
 	}
 	return nil
-}
-
-// Newest returns when the latest object was stored, by the store's clock. It is zero if there is none.
-func (x *Index) Newest() (at time.Time) {
-	for _, o := range x.objects {
-		if o.Modified.After(at) {
-			at = o.Modified
-		}
-	}
-	return at
 }
 
 // Damaged returns the keys of the objects that were found damaged or archived so far.

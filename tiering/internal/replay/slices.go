@@ -44,7 +44,8 @@ type writer struct {
 	Leader
 	log       *shippedLog
 	number    uint32
-	committed int64 // the highest high watermark that it has stated
+	committed int64         // the highest high watermark that it has stated
+	streams   []tail.Stream // that have its slices
 }
 
 const rowBytes = 3*4 + 5*8 + 2
