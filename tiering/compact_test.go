@@ -132,7 +132,11 @@ func TestTheBucketIsCompactedAndTheDiskTrimmed(t *testing.T) {
 		}
 		_, err := s.partition.Append(b.Build(), -1, time.Now())
 		must(t, err)
-		s.seal()
+
+		// A pass that ended right behind the tombstone would leave a lower horizon, which is enough to remove it.
+		if i != 18 {
+			s.seal()
+		}
 	}
 
 	l := s.partition.Log()

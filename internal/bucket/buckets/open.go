@@ -76,14 +76,18 @@ func Config(own, source string) bucket.Config {
 	return cfg
 }
 
+// ExistingDrivers take the place of those objstore.Drivers that would make or clean the bucket, for a caller that needs
+// one that exists. The map has no lock: change it only during initialization.
+var ExistingDrivers = map[string]func(context.Context, *url.URL) (tiering.Bucket, error){"file": file.OpenExisting}
+
 func openDriver(ctx context.Context, text string, readOnly bool) (tiering.Bucket, error) {
 	u, err := ParseURL(text)
 	if err != nil {
 		return nil, err
 	}
 	open := objstore.Drivers[u.Scheme]
-	if readOnly && u.Scheme == "file" { // file.Open makes and cleans the directory
-		open = file.OpenExisting
+	if existing := ExistingDrivers[u.Scheme]; readOnly && existing != nil {
+		open = existing
 	}
 	b, err := open(ctx, u)
 

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"varve/internal/bucket/buckets"
 	"varve/internal/bucket/objstore"
 	"varve/internal/cli"
 	"varve/internal/cli/connect"
@@ -46,14 +47,20 @@ func Main(m *testing.M) {
 	_ = os.Setenv("AWS_ACCESS_KEY_ID", "key-of-the-mocks")
 	_ = os.Setenv("AWS_SECRET_ACCESS_KEY", "secret-of-the-mocks")
 
-	openFile := objstore.Drivers["file"]
-	objstore.Drivers["file"] = func(ctx context.Context, u *url.URL) (tiering.Bucket, error) {
+	takeBucketFromContext(objstore.Drivers)
+	takeBucketFromContext(buckets.ExistingDrivers)
+	os.Exit(testpg.Main(m).Run())
+}
+
+// takeBucketFromContext has the driver of file:// return the bucket under BucketKey, if there is one.
+func takeBucketFromContext(drivers map[string]func(context.Context, *url.URL) (tiering.Bucket, error)) {
+	openFile := drivers["file"]
+	drivers["file"] = func(ctx context.Context, u *url.URL) (tiering.Bucket, error) {
 		if b, found := ctx.Value(BucketKey{}).(tiering.Bucket); found {
 			return b, nil
 		}
 		return openFile(ctx, u)
 	}
-	os.Exit(testpg.Main(m).Run())
 }
 
 // testVars has, by the name of a test, the []string that it has set with Setenv.
