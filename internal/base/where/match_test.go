@@ -5,6 +5,8 @@ import (
 	"math/rand/v2"
 	"strings"
 	"testing"
+
+	"varve/internal/test/testenv"
 )
 
 const order = `{"id":9007199254740993,"status":"PAID","city":"Z\u00fcrich","n\u0061me":"Ann \"A\" Lee",` +
@@ -134,6 +136,7 @@ func mustParse(t testing.TB, text string) Clause {
 
 // TestMatchDoesNotAllocate is not parallel, because it counts the allocations of the process.
 func TestMatchDoesNotAllocate(t *testing.T) {
+	testenv.NoRace(t) // with the race detector, a sync.Pool drops items at random
 	value := []byte(order)
 	for text, want := range map[string]bool{"status = FAILED": false, "missing.a = 1": false,
 		`id > 9007199254740992 and city = Zürich and name >= Ann and items[1].cents <= 1.25e2`: true} {
