@@ -86,26 +86,15 @@ type Console struct {
 	visits, tails, bulks, logins lane
 }
 
-// A lane bounds the requests of one kind, so that they do not hold up the others.
-type lane struct {
-	places   chan struct{} // has an element for each request that is worked on
-	workTime time.Duration // of one request, with its wait for a place
-}
-
-func newLane(places int, workTime time.Duration) lane {
-	return lane{make(chan struct{}, places), workTime}
-}
-
 // New returns a console. It starts no goroutine, and has nothing to close.
 func New(cfg Config) *Console {
 	if cfg.Summaries == nil {
 		cfg.Summaries = listedSummaries{cfg.Tier}
 	}
 
-	// An export stops by itself after exportTime. The further time lets it get a place before that,
-	// and finish its last step after it.
+	// An export stops by itself after exportTime. The further time lets it finish its last step.
 	c := &Console{cfg: cfg, visits: newLane(mostVisits, pageTime), tails: newLane(mostTails, pageTime),
-		bulks: newLane(mostBulks, exportTime+3*pageTime), logins: newLane(mostLogins, pageTime)}
+		bulks: newLane(mostBulks, exportTime+2*pageTime), logins: newLane(mostLogins, pageTime)}
 
 	mux := http.NewServeMux()
 	for pattern, answer := range map[string]func(*visit) error{
@@ -188,7 +177,7 @@ func (c *Console) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Cross-Origin-Resource-Policy", "same-origin")
 
 	// A browser that stops in the middle must not keep its place among the visits for ever.
-	keepOpenFor(w, pageTime+sendTime)
+	keepOpenFor(w, maxWait+sendTime)
 	r.Body = http.MaxBytesReader(w, r.Body, mostFormBytes)
 
 	// The page that says why the gate is closed needs the stylesheet, too.
@@ -255,24 +244,17 @@ func (c *Console) asPerson(l lane, answer func(*visit) error) http.Handler {
 // visit waits for a place in a lane, and then calls answer with a client that acts as a person.
 func (c *Console) visit(w http.ResponseWriter, r *http.Request, person Person, l lane,
 	answer func(*visit) error) error {
-	ctx, cancel := context.WithTimeout(r.Context(), l.workTime)
-	defer cancel()
-	waiting, stopWaiting := context.WithTimeout(ctx, pageTime)
-	defer stopWaiting()
-	select {
-	case l.places <- struct{}{}:
-		defer func() { <-l.places }()
-	case <-waiting.Done():
-		return &problem{http.StatusServiceUnavailable, "The console of this broker is busy. Try again in a moment."}
+	ctx, leave, err := l.enter(r.Context())
+	if err != nil {
+		return err
 	}
+	defer leave()
 
 	// Only a request that has a place may fill memory with its form.
 	if err := r.ParseForm(); err != nil {
 		return badInput("The address or the form cannot be read: %v.", err)
 	}
-	if l.workTime > pageTime {
-		keepOpenFor(w, l.workTime+sendTime)
-	}
+	keepOpenFor(w, l.workTime+sendTime)
 
 	client, err := kgo.NewClient(append(clientOptions(ctx), c.cfg.Client(person)...)...)
 	if err != nil {

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
 
 	"varve/console/internal/display"
 	"varve/console/internal/records"
@@ -107,7 +108,7 @@ func problemOf(err error) *problem {
 		return known
 	case errors.As(err, &ofRegistry):
 		return &problem{ofRegistry.Status(), ofRegistry.Message}
-	case errors.Is(err, context.DeadlineExceeded):
+	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, kgo.ErrClientClosed): // it ends with the request
 		return &problem{http.StatusGatewayTimeout, "A broker, Postgres or the bucket has not answered in time."}
 	}
 

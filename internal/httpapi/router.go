@@ -181,7 +181,7 @@ func (a *router) authenticate(r *http.Request) (*admin.User, error) {
 		return nil, &statusError{http.StatusUnauthorized, "The name or the password is wrong."}
 	case errors.Is(err, kerr.UnsupportedSaslMechanism):
 		return nil, &statusError{http.StatusUnauthorized, "The API takes no passwords here. Send an OAuth token."}
-	case errors.Is(err, context.DeadlineExceeded):
+	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, kgo.ErrClientClosed): // it ends with ctx
 		return nil, &statusError{http.StatusGatewayTimeout, "The broker has not checked the login in time."}
 	case err != nil:
 		return nil, &statusError{http.StatusBadGateway, "The cluster has answered: " + err.Error()}
