@@ -271,6 +271,9 @@ func (s *sequence) exchange(name, text string, key, version int16, toKafka, toHe
 		// differ
 		panic(broken{})
 	}
+	if s.queue != nil && ours != nil && s.queue.acquiresDeleted(answer) && !s.queue.acquiresDeleted(ours) {
+		panic(broken{}) // the members hold different records from here on
+	}
 
 	found := compare.Replies(s.ids, key, version, kafka, here, compare.Scope{Foreign: s.foreign})
 	left := s.pair.intended.Unexpected(name, found)

@@ -63,9 +63,33 @@ func (s *sequence) enqueueTo(partition int32) {
 }
 
 func (s *sequence) trimQueue() {
-	s.queue.trimmed = true
-	s.sendInAnyVersion(&kmsg.DeleteRecordsRequest{TimeoutMillis: 5000, Topics: []kmsg.DeleteRecordsRequestTopic{{
-		Topic: s.ledger.name, Partitions: []kmsg.DeleteRecordsRequestTopicPartition{{Offset: s.Int64N(20)}}}}}, "")
+	q := s.queue
+	q.trimmed = true
+	req := &kmsg.DeleteRecordsRequest{TimeoutMillis: 5000, Topics: []kmsg.DeleteRecordsRequestTopic{{
+		Topic: s.ledger.name, Partitions: []kmsg.DeleteRecordsRequestTopicPartition{{Offset: s.Int64N(20)}}}}}
+	response := s.sendInAnyVersion(req, "").(*kmsg.DeleteRecordsResponse)
+
+	q.logStart = max(q.logStart, response.Topics[0].Partitions[0].LowWatermark)
+	for _, m := range q.members {
+		q.pastLock = q.pastLock || len(m.held[0]) > 0 && slices.Min(m.held[0]) < q.logStart
+	}
+}
+
+// acquiresDeleted reports whether a response has acquired a record below the log start. Kafka's may, if that is inside
+// a batch.
+func (q *queue) acquiresDeleted(response kmsg.Response) bool {
+	fetched, ok := response.(*kmsg.ShareFetchResponse)
+	if !ok {
+		return false
+	}
+	for _, t := range fetched.Topics {
+		for _, p := range t.Partitions {
+			if p.Partition == 0 && len(p.AcquiredRecords) > 0 && p.AcquiredRecords[0].FirstOffset < q.logStart {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // primeKafka has Kafka read the partitions without acquiring anything, until it lists at least so many. It

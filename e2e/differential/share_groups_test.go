@@ -40,8 +40,10 @@ type queue struct {
 	// partitions at a moment of its choice.
 	keeper *shareMember
 
-	committed bool // it reads committed records only
-	trimmed   bool // the log start has moved
+	committed bool  // it reads committed records only
+	trimmed   bool  // the log start has moved
+	pastLock  bool  // it has passed a record that a member held
+	logStart  int64 // of partition 0
 }
 
 // A shareMember has a connection of its own, with which its session ends.
@@ -229,6 +231,9 @@ func (s *sequence) describeShareOffsets() { s.describeShareOffsetsAs(s.queue.des
 func (q *queue) describe(what string) string {
 	if q.trimmed {
 		what += " trimmed"
+	}
+	if q.pastLock {
+		what += " past a lock"
 	}
 	if q.committed {
 		what += " read_committed"
