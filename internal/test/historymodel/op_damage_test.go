@@ -56,6 +56,9 @@ var _ = register(operation{name: "damage-segment", weight: 2,
 		_ = w.workOn(n, "scrub")
 		w.await("the repair of a segment", func() error {
 			w.work("repair-local", "upload", "follower")
+			if t.kind == compacted { // what is compacted in the bucket is never read here, and goes unrepaired
+				w.work("trim")
+			}
 			if now, _ := os.ReadFile(path); bytes.HasPrefix(now, spoilt) { // it may be gone
 				return errors.New("it is as it was")
 			}
