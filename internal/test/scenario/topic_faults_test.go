@@ -124,12 +124,19 @@ func TestTwoOperatorsMakeATopic(t *testing.T) {
 				rewind(t)
 				overtaken := false
 				err := u.command.runAs(t, p, c.URL, c.Bucket, func() {
-					c.Want(t, u.before)
+					// The first operator may have committed, and be waiting for the partitions.
+					if c.Want(t, u.before, u.after) == u.after {
+						wantError(t, u.command.run(t.Context(), c.URL, c.Bucket), "already exists")
+						return
+					}
 					u.command.mustRun(t, c)
 					overtaken = true
 				})
 				if overtaken && err == nil {
 					t.Error("both operators were told that they have made the topic")
+				}
+				if !overtaken && err != nil {
+					t.Errorf("neither operator was told that they have made the topic: %v", err)
 				}
 				u.wantWhole(t, c)
 			})
