@@ -66,12 +66,13 @@ func shell(t *testing.T, dir, script string, variables ...string) string {
 	return string(out)
 }
 
-// copyOfTheRepository returns a new repository with the files of this one, as they are now.
+// copyOfTheRepository returns a new repository with the files of this one, as they are now, and with
+// its history, which the linter reads.
 func copyOfTheRepository(t *testing.T) string {
 	clone := t.TempDir()
+	shell(t, testcluster.Root(t), `git clone -q --shared --no-checkout . "$CLONE"`, "CLONE="+clone)
 	shell(t, testcluster.Root(t), `git ls-files -z --cached --others --exclude-standard |
 tar -c --null --ignore-failed-read -T - | tar -x -C "$CLONE"`, "CLONE="+clone)
-	shell(t, clone, "git init -q")
 	return clone
 }
 
