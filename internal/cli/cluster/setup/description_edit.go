@@ -7,6 +7,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"unicode/utf8"
 
 	"go.yaml.in/yaml/v3"
 )
@@ -15,12 +16,21 @@ import (
 
 // setShared gives all brokers a setting.
 func (d *description) setShared(name, value string) error {
-	return d.put([]string{name}, " "+scalar(value))
+	return d.set([]string{name}, value)
 }
 
 // setOwn gives one host a setting.
 func (d *description) setOwn(host, name, value string) error {
-	return d.put([]string{hostsKey, host, name}, " "+scalar(value))
+	return d.set([]string{hostsKey, host, name}, value)
+}
+
+// set gives the key at a path a value. YAML has no way to write bytes that are no text.
+func (d *description) set(path []string, value string) error {
+	if !utf8.ValidString(value) {
+		return fmt.Errorf("the value of %s is not UTF-8, so %s cannot hold it: check the encoding of your terminal "+
+			"or script", path[len(path)-1], descriptionFile)
+	}
+	return d.put(path, " "+scalar(value))
 }
 
 // withhold keeps a shared setting from one host.
@@ -184,7 +194,7 @@ func lineComments(nodes ...*yaml.Node) (comments []string) {
 // plainValue matches the numbers and truth values that mean the same without quotes.
 var plainValue = regexp.MustCompile(`^(0|-?[1-9]\d{0,17}|true|false)$`)
 
-// scalar returns a key or a value as one line of YAML.
+// scalar returns a key or a value, which has to be UTF-8, as one line of YAML.
 func scalar(value string) string {
 	if plainValue.MatchString(value) {
 		return value

@@ -61,10 +61,31 @@ func TestEditsLeaveTheRestOfTheText(t *testing.T) {
 	}
 }
 
+// TestAValueThatIsNoTextIsRefused: YAML would read its bytes as other characters. The message has no part of it.
+func TestAValueThatIsNoTextIsRefused(t *testing.T) {
+	t.Parallel()
+	for _, value := range []string{"hush\xe9", strings.Repeat("hush\xe9", 40)} {
+		d, err := parseDescription("f", []byte(sample))
+		if err != nil {
+			t.Fatal(err)
+		}
+
+		for _, err := range []error{d.setShared("ssl.key.password", value), d.setOwn("a", rackSetting, value)} {
+			if err == nil || !strings.Contains(err.Error(), "is not UTF-8") || strings.Contains(err.Error(), "hush") {
+				t.Errorf("%q: %v", value, err)
+			}
+		}
+		if d.text != sample {
+			t.Errorf("%q changes the text to\n%s", value, d.text)
+		}
+	}
+}
+
 // FuzzDescription: an edit either fails, or has its effect.
 func FuzzDescription(f *testing.F) {
 	f.Add(sample, "x")
 	f.Add("hosts: {a: }", "a\nb")
+	f.Add(sample, strings.Repeat("\xd2", 100))
 	f.Add("log.dirs: |\n  /a\nhosts:\n  a: &x\n    node.id: 1\n  b: *x", " null")
 	f.Fuzz(func(t *testing.T, text, value string) {
 		d, err := parseDescription("f", []byte(text))
