@@ -11,7 +11,10 @@ import (
 	"varve/internal/auth/userlock"
 	"varve/internal/base/textfmt"
 	"varve/internal/client/clusterfile"
+	"varve/internal/cluster/mirrorstate"
 	"varve/internal/cluster/unwritable"
+	"varve/internal/config/feature"
+	"varve/internal/store/image"
 	"varve/metadata"
 	"varve/security"
 )
@@ -111,6 +114,8 @@ func topicResources(im *metadata.Image) resources {
 	return all
 }
 
+// brokerResources also has the state that is stored under negative ids. An id without a name of its own keeps its
+// number, so that no two share a name.
 func brokerResources(im *metadata.Image) resources {
 	all := resources{}
 	for id, settings := range im.BrokerConfigs {
@@ -120,9 +125,13 @@ func brokerResources(im *metadata.Image) resources {
 			name = clusterfile.DefaultEntity
 		case id == userlock.StoreID:
 			name = "locked users"
+		case id == mirrorstate.StoreID:
+			name = "mirrors"
+		case name == image.DrainingID:
+			name = "draining brokers"
 		case id == unwritable.StoreID, id == brokerlogin.StoreID:
 			continue // it ends with the brokers' processes
-		case id < 0:
+		case id < 0 && settings[feature.Name] != "":
 			name = "feature level"
 		}
 		all[name] = settings
