@@ -1,6 +1,7 @@
 """The language that the test driver speaks with the client programs; ../README.md has its words."""
 import sys
 import threading
+import traceback
 from typing import NamedTuple, Optional
 
 
@@ -46,6 +47,7 @@ class _Member(threading.Thread):
         try:
             self.work()
         except Exception as error:
+            traceback.print_exc()  # a test that waits for records in vain never asks the member to leave
             self.error = error
 
     def leave(self):

@@ -3,7 +3,7 @@ import sys
 from contextlib import closing
 
 import kafka
-from kafka import KafkaAdminClient, KafkaConsumer, KafkaProducer, TopicPartition
+from kafka import KafkaAdminClient, KafkaClient, KafkaConsumer, KafkaProducer, TopicPartition
 from kafka.admin import NewTopic
 from kafka.errors import KafkaError
 from kafka.sasl.oauth import AbstractTokenProvider
@@ -24,6 +24,15 @@ class Token(AbstractTokenProvider):
 
 if security.TOKEN:
     COMMON["sasl_oauth_token_provider"] = Token()
+
+
+class LockingClient(KafkaClient):
+    """For members of groups. The library's SASL login reads the socket in a callback, without the client's lock. If the
+    heartbeat thread takes the response first, the poll waits until the connection ends or the request times out."""
+
+    def _fire_pending_completed_requests(self) -> list[object]:
+        with self._lock:
+            return super()._fire_pending_completed_requests()
 
 
 def received(batches):
@@ -96,7 +105,7 @@ class Client:
 
     def copy(self, group, topic, copy, count):
         consumer = KafkaConsumer(topic, **COMMON, group_id=group, enable_auto_commit=False, auto_offset_reset="earliest",
-                                 isolation_level="read_committed")
+                                 isolation_level="read_committed", kafka_client=LockingClient)
         producer, copied = transactional(group), []
         while len(copied) < count:
             records = received(consumer.poll(2000))  # join says why so long
@@ -113,7 +122,7 @@ class Client:
 
     def join(self, group, topic, got, leaving):
         consumer = KafkaConsumer(topic, **COMMON, group_id=group, enable_auto_commit=False, auto_offset_reset="earliest",
-                                 heartbeat_interval_ms=500, session_timeout_ms=10000)
+                                 heartbeat_interval_ms=500, session_timeout_ms=10000, kafka_client=LockingClient)
         while not leaving.is_set():
             # A poll that ends while the member is being given its partitions forgets them for good: short ones do not do.
             records = received(consumer.poll(2000))
