@@ -100,8 +100,7 @@ func TestSettingsForOthers(t *testing.T) {
 
 			s := begin(t, server)
 			s.useTopic()
-			server.sql(server.admin, `SELECT pg_terminate_backend(pid) FROM pg_stat_activity
-				WHERE usename = 'streams' AND state = 'idle'`)
+			s.endIdleSessions(server)
 			s.loseBroker()
 			s.restart()
 			s.expectNoOutage()

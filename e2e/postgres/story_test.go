@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"varve/internal/test/testcluster"
+	"varve/internal/test/testpg"
 )
 
 const (
@@ -82,6 +83,30 @@ func (s *story) loseBroker() {
 	s.readAll()
 	s.Broker(killed).Start(s.t)
 	s.awaitHealth()
+}
+
+// endIdleSessions has Postgres end the sessions that the brokers are not using. A broker rightly
+// reports the loss of one that it is setting up, or in which it has just begun a transaction,
+// although Postgres shows both as idle. So new sessions are spared, and the brokers are paused.
+func (s *story) endIdleSessions(on *server) {
+	s.t.Helper()
+	admin := testpg.Connect(s.t, on.admin)
+	began := testpg.Value[time.Time](s.t, admin, `SELECT now()`)
+	admin.Exec(s.t, `SELECT pg_sleep(1)`) // for the logins that have begun
+
+	for _, b := range s.Brokers() {
+		b.Pause(s.t)
+	}
+	admin.Exec(s.t, `SELECT pg_sleep(0.1)`) // for the statements that are on their way
+	ended := testpg.Value[int](s.t, admin, `SELECT count(pg_terminate_backend(pid)) FROM pg_stat_activity
+		WHERE usename = 'streams' AND state = 'idle' AND backend_start < $1`, began)
+
+	for _, b := range s.Brokers() {
+		b.Resume(s.t)
+	}
+	if ended == 0 {
+		s.t.Fatal("the brokers had no idle session")
+	}
 }
 
 // restart restarts all brokers: Postgres has kept all that they need.
