@@ -430,12 +430,16 @@ func (s *stack) follow() {
 }
 
 // raiseEpochs has every partition begin a new leader epoch, as after a failover of Postgres, and
-// waits until the stack's is led in it.
+// waits until the stack's and all others that are led here are led in it: each changes on its own.
 func (s *stack) raiseEpochs() {
 	s.t.Helper()
-	was := s.partition.LeaderEpoch()
+	was := map[*replica.Partition]int32{s.partition: s.partition.LeaderEpoch()}
+	s.replicas.Each(func(p *replica.Partition) { was[p] = p.LeaderEpoch() })
+
 	testpg.Exec(s.t, s.database,
 		`UPDATE partition SET leader_epoch = leader_epoch + 1000, partition_epoch = partition_epoch + 1000;
 		WITH next AS (UPDATE meta_version SET v = v + 1 RETURNING v) SELECT pg_notify('varve_meta', v::text) FROM next`)
-	eventually(s.t, func() bool { return s.partition.LeaderEpoch() > was && s.partition.Leading() })
+	for p, epoch := range was {
+		eventually(s.t, func() bool { return p.LeaderEpoch() > epoch && p.Leading() })
+	}
 }
