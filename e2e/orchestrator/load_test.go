@@ -13,6 +13,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"varve/internal/test/historycheck"
 	"varve/internal/test/testcluster"
@@ -168,9 +169,11 @@ func (l *load) check() {
 // checkOpenTransactions continues the transactions that began before the first step, commits one, and
 // aborts the other.
 func (l *load) checkOpenTransactions(ctx context.Context) {
-	// This also refreshes their metadata: franz-go may give EndTransaction up while it only knows former brokers.
 	l.produce(l.committer, "committer", 1)
 	l.produce(l.aborter, "aborter", 1)
+	l.refreshBrokers(ctx, l.committer)
+	l.refreshBrokers(ctx, l.aborter)
+
 	l.must(l.committer.EndTransaction(ctx, kgo.TryCommit))
 	l.must(l.aborter.EndTransaction(ctx, kgo.TryAbort))
 	l.must(historycheck.AwaitStable(ctx, l.service.Addr(), open, openCompacted))
@@ -185,4 +188,11 @@ func (l *load) checkOpenTransactions(ctx context.Context) {
 			l.t.Errorf("%s has the committed records %q, want %q", topic, got, want)
 		}
 	}
+}
+
+// refreshBrokers has cl forget the brokers that have left. franz-go gives EndTransaction up if it asks two of those in
+// a row for the coordinator. Producing does not refresh them if the leader is where cl expects it.
+func (l *load) refreshBrokers(ctx context.Context, cl *kgo.Client) {
+	_, err := kmsg.NewPtrMetadataRequest().RequestWith(ctx, cl)
+	l.must(err)
 }
