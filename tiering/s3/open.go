@@ -167,6 +167,10 @@ func setOptions(o *s3.Options, q url.Values) {
 	o.ResponseChecksumValidation = aws.ResponseChecksumValidationWhenRequired
 	o.UsePathStyle = q.Get("path-style") == "true" || custom && q.Get("path-style") != "false"
 
+	// The SDK would send "Expect: 100-continue" with large bodies, and not wait: its requests name no HTTP version.
+	// MinIO resets such a connection as soon as it has refused the request, and the reason may be lost.
+	o.ContinueHeaderThresholdBytes = -1
+
 	// A conditional put that met a deletion is to be sent again.
 	o.Retryer = retry.AddWithErrorCodes(retry.NewStandard(func(r *retry.StandardOptions) {
 		r.MaxAttempts = objstore.MaxAttempts

@@ -1,8 +1,10 @@
 package s3
 
 import (
+	"bytes"
 	"context"
 	"errors"
+	"hash/crc32"
 	"net"
 	"net/http"
 	"net/url"
@@ -13,6 +15,7 @@ import (
 
 	"github.com/minio/minio-go/v7/pkg/credentials"
 
+	"varve/internal/bucket/objstore"
 	"varve/internal/test/testenv"
 	"varve/internal/test/testwait"
 	"varve/tiering"
@@ -158,6 +161,32 @@ func TestPolicy(t *testing.T) {
 }
 
 func TestClassesAndEncryption(t *testing.T) { driver.Storage(t) }
+
+// The SDK does not wait for "100 Continue", and a store that is asked for it resets the connection when it refuses.
+func TestALargePutAsksForNoContinue(t *testing.T) {
+	t.Setenv(driver.User, "x")
+	t.Setenv(driver.Password, "xxxxxxxx")
+	kind := buckettest.Amazon
+	kind.Refuse = func(r *http.Request) *buckettest.Answer {
+		if expect := r.Header.Get("Expect"); expect != "" {
+			t.Errorf("%s %s has Expect: %s", r.Method, r.URL, expect)
+		}
+		return nil
+	}
+	b, err := driver.OpenAt(t, "varve", kind.Start(t).Endpoint, "")
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	data := make([]byte, 4<<20)
+	for _, inParts := range []bool{false, true} {
+		o := tiering.PutOptions{Size: int64(len(data)), CRC32C: crc32.Checksum(data, objstore.Castagnoli),
+			InParts: inParts}
+		if err := b.Put(t.Context(), "large", bytes.NewReader(data), o); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
 
 func TestClassesAndEncryptionOfARealServer(t *testing.T) {
 	testenv.All(t)
