@@ -13,9 +13,12 @@ import (
 	"os/exec"
 	"regexp"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
 
 	"varve/internal/test/testcluster"
 	"varve/internal/test/testenv"
@@ -34,6 +37,35 @@ type pathScene struct {
 	store      *buckettest.Store
 	fault      atomic.Value // a string
 	puts, gets atomic.Int64
+
+	newestPut   latest // when a tail object arrived that the store took
+	newestAcked latest // when a record was created that is acknowledged
+}
+
+// latest keeps the latest of several times. It is safe for concurrent use.
+type latest struct {
+	mu sync.Mutex
+	at time.Time
+}
+
+func (l *latest) note(at time.Time) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if at.After(l.at) {
+		l.at = at
+	}
+}
+
+func (l *latest) get() time.Time {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.at
+}
+
+func (s *pathScene) OnProduceRecordUnbuffered(r *kgo.Record, err error) {
+	if err == nil {
+		s.newestAcked.note(r.Timestamp)
+	}
 }
 
 func (s *pathScene) ServeHTTP(w http.ResponseWriter, r *http.Request) {
@@ -48,6 +80,7 @@ func (s *pathScene) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 
 	body, _ := io.ReadAll(r.Body) // so it can arrive after its sender has gone
+	arrived := time.Now()
 	r.Body = io.NopCloser(bytes.NewReader(body))
 	for s.pass(20 * time.Millisecond); s.fault.Load() == r.Method+" hangs"; {
 		s.pass(20 * time.Millisecond)
@@ -58,6 +91,9 @@ func (s *pathScene) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case fault == r.Method+" is damaged":
 		s.store.ServeHTTP(zeroing{w}, r)
 	default:
+		if r.Method == http.MethodPut {
+			s.newestPut.note(arrived)
+		}
 		s.store.ServeHTTP(w, r.WithContext(context.Background()))
 	}
 }
@@ -79,7 +115,7 @@ func stagePath(t *testing.T, brokers int) *pathScene {
 func beginPath(t *testing.T, brokers int, path, fallback string) *pathScene {
 	s := stagePath(t, brokers)
 	s.createTopics(map[string]string{"varve.replication.path": path, "varve.replication.fallback": fallback})
-	s.startLoad("p")
+	s.startLoad("p", kgo.WithHooks(s))
 	s.startWriters()
 	s.awaitAcks("at first")
 	return s
@@ -190,7 +226,7 @@ func TestTheBucketPathFails(t *testing.T) {
 			s.history.Mark()
 			s.fault.Store("PUT hangs")
 			if fallback == "direct" {
-				s.checkSilence(3 * time.Second) // the bucket cannot leave the ISR
+				s.checkOnlyStoredIsAcked(4 * time.Second) // the bucket cannot leave the ISR
 				s.Postgres.Start()
 				s.awaitAcks("in a fallback")
 				s.awaitOnly(bytesFromLeaders, bytesFromBucket)
@@ -198,7 +234,7 @@ func TestTheBucketPathFails(t *testing.T) {
 			} else {
 				s.says("cluster status", "replication +failing: writes are refused.*faults")
 				s.Postgres.Start()
-				s.checkSilence(13 * time.Second) // in which a follower that lags would leave the ISR
+				s.checkOnlyStoredIsAcked(14 * time.Second) // in which a follower that lags would leave the ISR
 			}
 			if n := s.sum("kafka_server_replicamanager_isrshrinks_total"); n > 0 {
 				t.Errorf("the ISR has shrunk %.0f times", n)
@@ -224,9 +260,23 @@ func TestTheBucketPathFails(t *testing.T) {
 	}
 }
 
+// checkOnlyStoredIsAcked lets d pass while PUTs hang. What the bucket took before may be acknowledged however late.
+func (s *pathScene) checkOnlyStoredIsAcked(d time.Duration) {
+	s.t.Helper()
+	s.pass(d)
+
+	acked, stored := s.newestAcked.get(), s.newestPut.get()
+	if acked.IsZero() {
+		s.t.Error("no acknowledgement was seen")
+	}
+	if acked.After(stored) {
+		s.t.Errorf("a record is acknowledged that was created %v after the last PUT", acked.Sub(stored))
+	}
+}
+
 func (s *pathScene) checkSilence(d time.Duration) {
 	s.t.Helper()
-	s.pass(time.Second) // for the other brokers
+	s.pass(time.Second) // for acknowledgements that are under way
 	before := s.history.AckedCount()
 	if s.pass(d); s.history.AckedCount() > before {
 		s.t.Error("records are acknowledged without the bucket")

@@ -158,12 +158,12 @@ func (s *scene) createTopics(configs map[string]string) {
 	s.awaitISR(replicas)
 }
 
-func (s *scene) startLoad(prefix string) {
+func (s *scene) startLoad(prefix string, options ...kgo.Opt) {
 	s.t.Helper()
 	var err error
 	s.load, err = historycheck.StartLoad(s.history, historycheck.LoadConfig{Addr: s.Bootstrap(), Topic: topic,
 		Partitions: partitions,
-		Producers:  3, PerSecond: 3000, Size: 1000, Seed: s.seed, Prefix: prefix})
+		Producers:  3, PerSecond: 3000, Size: 1000, Seed: s.seed, Prefix: prefix, Options: options})
 	if err != nil {
 		s.t.Fatal(err)
 	}
