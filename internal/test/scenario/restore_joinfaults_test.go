@@ -129,45 +129,47 @@ func wantRows(t *testing.T, got, want []string) {
 	}
 }
 
-// TestFaultsOfAJoin: an operator has loaded a backup of Postgres. `varve restore --join` is killed
-// at each write, or that write fails. The operator repeats the command, and gets the database that
-// an undisturbed join makes.
-func TestFaultsOfAJoin(t *testing.T) {
+// The two sweeps take ten minutes or more each. As tests of their own they fall into different shards.
+func TestFaultsOfAJoinWithALaterBucket(t *testing.T) {
 	testenv.All(t)
 	testenv.NoRace(t)
 	t.Parallel()
-	lost, older, newer := newJoinableCluster(t)
-	rewind := lost.Bucket.Mark()
-	for _, story := range []struct {
-		name    string
-		loaded  postgresBackup
-		command typedCommand
-		offsets string
-	}{
-		{"the bucket is later", older, joinWithDisks, "audit 12, billing 47"},
-		{"the database is later", newer, joinWithoutDisks, "billing 40"},
-	} {
-		t.Run(story.name, func(t *testing.T) {
-			var undisturbed []string
-			testfault.Each(t, kindsToTry(), func(t *testing.T, p *testfault.Process) {
-				rewind()
-				c := story.loaded.load(t, lost.Bucket)
-				err := story.command.runAs(t, p, c.URL, c.Bucket, func() {})
-				if err == nil && !isAccepted(t, c) {
-					t.Fatal("the command has succeeded, and brokers refuse the database")
-				}
-				if err != nil { // the command tries some writes again by itself
-					story.command.mustRun(t, c)
-				}
+	lost, older, _ := newJoinableCluster(t)
+	tryFaultsOfAJoin(t, lost.Bucket, older, joinWithDisks, "audit 12, billing 47")
+}
 
-				wantJoined(t, c, story.offsets)
-				if p.Calm() {
-					undisturbed = allRows(t, c)
-				}
-				wantRows(t, allRows(t, c), undisturbed)
-			})
-		})
-	}
+func TestFaultsOfAJoinWithALaterDatabase(t *testing.T) {
+	testenv.All(t)
+	testenv.NoRace(t)
+	t.Parallel()
+	lost, _, newer := newJoinableCluster(t)
+	tryFaultsOfAJoin(t, lost.Bucket, newer, joinWithoutDisks, "billing 40")
+}
+
+// tryFaultsOfAJoin: an operator has loaded a backup of Postgres. `varve restore --join` is killed
+// at each write, or that write fails. The operator repeats the command, and gets the database that
+// an undisturbed join makes, with these offsets of groups.
+func tryFaultsOfAJoin(t *testing.T, bucket *testfault.Memory, loaded postgresBackup, join typedCommand,
+	offsets string) {
+	rewind := bucket.Mark()
+	var undisturbed []string
+	testfault.Each(t, kindsToTry(), func(t *testing.T, p *testfault.Process) {
+		rewind()
+		c := loaded.load(t, bucket)
+		err := join.runAs(t, p, c.URL, c.Bucket, func() {})
+		if err == nil && !isAccepted(t, c) {
+			t.Fatal("the command has succeeded, and brokers refuse the database")
+		}
+		if err != nil { // the command tries some writes again by itself
+			join.mustRun(t, c)
+		}
+
+		wantJoined(t, c, offsets)
+		if p.Calm() {
+			undisturbed = allRows(t, c)
+		}
+		wantRows(t, allRows(t, c), undisturbed)
+	})
 }
 
 // TestAJoinKeepsNoEmptiedDatabase: a join is killed when it has emptied the database for the state
