@@ -98,6 +98,15 @@ func (c *cluster) run(names ...string) (failed int) {
 	return failed
 }
 
+// createTable leaves the table empty. A committer whose metadata is behind Postgres creates it only in a later run.
+func (c *cluster) createTable() {
+	testwait.Until(c.t, time.Minute, "the table", func() bool {
+		c.run("table-commit")
+		created, err := c.Store.Get(c.t.Context(), c.Ref())
+		return err == nil && created.Readable()
+	})
+}
+
 func (c *cluster) client(opts ...kgo.Opt) *kgo.Client {
 	seeds := strings.Split(c.Bootstrap(), ",")
 	client, err := kgo.NewClient(append(opts, kgo.SeedBrokers(seeds...), kgo.DefaultProduceTopic(topic),

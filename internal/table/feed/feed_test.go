@@ -100,7 +100,8 @@ func TestNewRecordsPassABacklog(t *testing.T) {
 	_, err := kadm.NewClient(client).DeleteRecords(t.Context(), start)
 	c.check(err)
 
-	c.run("table-commit", feed.FreshJob, "table-commit")
+	c.createTable()
+	c.run(feed.FreshJob, "table-commit")
 	if keys := c.keys(); !slices.Contains(keys, "new") || len(keys) > 2000 || c.status().Cause != table.CauseHistory {
 		t.Errorf("%d rows without the history job, cause %q", len(keys), c.status().Cause)
 	}
