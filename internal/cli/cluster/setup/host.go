@@ -216,7 +216,7 @@ func (p *hostPlan) differences() (lines []string) {
 		return []string{"new host"}
 	}
 	for _, u := range p.updates {
-		lines = append(lines, u.differences()...)
+		lines = append(lines, u.sinceGenerated().differences()...)
 	}
 	if !bytes.Equal(p.certificate.current, p.certificate.next) {
 		lines = append(lines, certificateFile+": renewed for a year")

@@ -38,8 +38,8 @@ func (s *setup) noteReplicas() {
 // noteServices says what has to precede another URL of Postgres or of the bucket.
 func (s *setup) noteServices() {
 	if s.changesSetting(metadataSetting) {
-		s.note("The hosts get another %s. If that database is empty, stop all brokers, install the files, and "+
-			"restore the cluster before you start them (docs/deploy.md).", metadataSetting)
+		s.note("The hosts get another %s. If that database is empty, do not run the loop below: stop all brokers, "+
+			"install the files, and restore the cluster before you start them (docs/deploy.md).", metadataSetting)
 	}
 	if s.changesSetting(bucketSetting) {
 		s.note("The hosts get another %s, which was not checked. It has to lead to the cluster's objects "+
@@ -52,7 +52,7 @@ func (s *setup) noteServices() {
 func (s *setup) changesSetting(name string) bool {
 	for _, p := range s.hosts {
 		for _, u := range p.updates {
-			current, _ := u.entries(u.current) // none if the file is new, or cannot be read
+			current, _ := u.entries(u.sinceGenerated().current) // none if the file is new, or cannot be read
 			if u.name == settingsFile && current != nil && differs(name, current, p.settings) {
 				return true
 			}
@@ -96,7 +96,8 @@ func (s *setup) differences() string {
 	}
 
 	if len(changes) == 0 {
-		return "The files in " + filepath.Join(s.shownDir, hostsDir) + " are up to date."
+		return "The files in " + filepath.Join(s.shownDir, hostsDir) + " are up to date. The hosts were not asked: " +
+			"if one lacks an earlier change, install its files (docs/deploy.md)."
 	}
 	for i, change := range changes {
 		changes[i] = strings.Join(hosts[change], ", ") + ":\n  " + change

@@ -76,6 +76,27 @@ func TestAnEditedHostFileIsNotUndone(t *testing.T) {
 	r.refuse("", "broker/password is missing")
 }
 
+func TestAnEditThatIsTakenOverReachesItsHost(t *testing.T) {
+	t.Parallel()
+	r := newReleased(t, "a", "b")
+	r.write("files/extra.pem", "extra")
+	r.init("")
+
+	r.replace("hosts/a/varve.yaml", "log.dirs:", "num.partitions: 6\nlog.dirs:")
+	r.refuse("", "make the change in")
+	r.init("--set num.partitions=6", "a, b:\n  varve.yaml: num.partitions: (not set) -> 6", "for host in a b; do")
+
+	for _, name := range []string{descriptionFile, "hosts/a/varve.yaml", "hosts/b/varve.yaml"} {
+		r.replace(name, "@db/varve", "@db2/varve")
+	}
+	r.init("", "do not run the loop below", "for host in a b; do")
+
+	r.must(os.Remove(filepath.Join(r.dir, "files/extra.pem")))
+	r.must(os.Remove(filepath.Join(r.dir, "hosts/a/extra.pem")))
+	r.init("", "a, b:\n  extra.pem: removed")
+	r.init("", "are up to date", "if one lacks an earlier change")
+}
+
 func TestReplicasFollowTheHosts(t *testing.T) {
 	t.Parallel()
 	r := newCluster(t, "a")

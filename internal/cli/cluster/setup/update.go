@@ -89,6 +89,16 @@ func (u update) changes() bool {
 	return !bytes.Equal(u.current, u.next) || (u.current == nil) != (u.next == nil)
 }
 
+// sinceGenerated returns the update of a host that has the file as it was last generated. An edit that agrees with the
+// update may never have been installed. A file that was deleted to give up an edit stays new, since that one may have.
+func (u update) sinceGenerated() update {
+	isWrittenAgain := u.current == nil && u.next != nil
+	if u.base != nil && !isWrittenAgain {
+		u.current = u.base
+	}
+	return u
+}
+
 // entries returns the settings or variables in a content of the file. Other files are one entry without a name.
 func (u update) entries(content []byte) (map[string]string, error) {
 	switch {
