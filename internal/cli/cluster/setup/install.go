@@ -162,7 +162,9 @@ func (in *installation) run(files map[string][]byte, out io.Writer) error {
 		}
 	}
 	if !in.overwrite {
-		if err := cmp.Or(checkSameHost(updates), in.checkEdits(chosen), checkSuccession(chosen)); err != nil {
+		err := cmp.Or(in.checkInstalled(updates), checkSameHost(updates), in.checkEdits(chosen),
+			checkSuccession(chosen))
+		if err != nil {
 			return err
 		}
 	}
@@ -174,6 +176,7 @@ func (in *installation) run(files map[string][]byte, out io.Writer) error {
 	if len(lines) == 0 && err == nil {
 		lines = []string{"the files are up to date"}
 	}
+	lines = append(lines, in.pathWarnings(chosen)...)
 	if in.dryRun {
 		lines = append(lines, "this was a dry run: nothing was changed")
 	}
@@ -228,6 +231,30 @@ func (u update) lostEditsOnHost() string {
 		}
 	}
 	return u.lostEdits()
+}
+
+// checkInstalled refuses certificates alone for a host that has no settings to use them with.
+func (in *installation) checkInstalled(updates []update) error {
+	settings := updateOf(settingsFile, updates)
+	if in.onlyCertificates && (settings.current == nil || isPackaged(settings)) {
+		return fmt.Errorf("%s lacks the cluster's %s: install without --certificates, and start the broker with "+
+			"systemctl enable --now varve", in.dir, settingsFile)
+	}
+	return nil
+}
+
+// pathWarnings names the files that refer to others in installedAt, if those are put elsewhere.
+func (in *installation) pathWarnings(updates []update) (lines []string) {
+	if filepath.Clean(in.dir) == installedAt {
+		return nil
+	}
+	for _, u := range updates {
+		if bytes.Contains(u.next, []byte(installedAt+"/")) {
+			lines = append(lines, fmt.Sprintf("WARNING: %s names files in %s: mount %s there, or change those paths "+
+				"where varve cluster init has its files", u.name, installedAt, in.dir))
+		}
+	}
+	return lines
 }
 
 // checkEdits names all edits that the updates would undo, since --overwrite gives up all of them.

@@ -97,6 +97,33 @@ func TestInstallRefusesTheFilesOfAnotherHost(t *testing.T) {
 	h.install("--overwrite", "SASL_SSL://a:9092 -> SASL_SSL://b:9092")
 }
 
+func TestANewHostTakesNoCertificatesAlone(t *testing.T) {
+	t.Parallel()
+	r := newReleased(t, "a")
+	r.init("a", "--certificates")
+	h := r.newHost("a")
+	h.refuse("--certificates", "install without --certificates")
+	h.etc.write(settingsFile, packagedSettings)
+	h.refuse("--certificates", "install without --certificates")
+
+	h.install("")
+	h.install("--certificates", "up to date")
+}
+
+func TestInstallElsewhereWarnsOfPaths(t *testing.T) {
+	t.Parallel()
+	r := newReleased(t, "a")
+	r.write("files/credentials.env", "AWS_CA_BUNDLE=/etc/varve/bucket-ca.pem\n")
+	r.init("")
+	r.newHost("a").install("", "credentials.env names files in /etc/varve", "varve.yaml names files in /etc/varve")
+
+	usual := installation{dir: installedAt + "/"}
+	updates := []update{{name: settingsFile, next: []byte(r.read("hosts/a/varve.yaml"))}}
+	if warnings := usual.pathWarnings(updates); warnings != nil {
+		t.Errorf("in %s: %q", installedAt, warnings)
+	}
+}
+
 func TestInstallReplacesThePackagesSettings(t *testing.T) {
 	t.Parallel()
 	r := newReleased(t, "a")
