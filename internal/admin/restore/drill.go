@@ -75,9 +75,9 @@ func Drill(ctx context.Context, o Options, connect func(context.Context) (*kgo.C
 		return nil, buckets.Explain(err)
 	}
 
-	say("a restore takes %s. It has the metadata as of %s, which is %s old, and %d segments that were uploaded since",
+	say("a restore takes %s. It has the metadata as of %s, which is %s old, and %s uploaded since",
 		out.Took.Round(time.Millisecond), out.TakenAt.UTC().Format(time.RFC3339), out.Age.Round(time.Second),
-		out.Adopted)
+		textfmt.Count(out.Adopted, "segment"))
 	if n := len(trial.report.Tails.Recovered); n > 0 {
 		say("tail objects have later records of %s", textfmt.Count(n, "partition"))
 	}

@@ -13,6 +13,7 @@ import (
 
 	"varve/commitlog"
 	"varve/internal/base/textfmt"
+	"varve/internal/replication/txnrow"
 	"varve/metadata"
 	"varve/tiering"
 )
@@ -63,6 +64,14 @@ func (e logEnd) wholeUntil(producer int64) (at time.Time, isMarker bool) {
 	return time.Time{}, false
 }
 
+// hasRetired reports whether the log has the marker after which a producer cannot write. An earlier restore sends one to
+// each participant when that gets a leader, so their times differ.
+func (e logEnd) hasRetired(producer int64) bool {
+	return slices.ContainsFunc(e.producers, func(p commitlog.ProducerInfo) bool {
+		return p.ProducerID == producer && p.Epoch > txnrow.LastEpoch
+	})
+}
+
 // behind returns the participants of row that may lack records of a transaction which has ended, and
 // when the last such transaction is known to have ended.
 func behind(row metadata.Transaction, logs map[metadata.TopicPartition]logEnd) ([]metadata.TopicPartition, time.Time) {
@@ -77,7 +86,7 @@ func behind(row metadata.Transaction, logs map[metadata.TopicPartition]logEnd) (
 	}
 	return slices.DeleteFunc(slices.Clone(row.Participants), func(tp metadata.TopicPartition) bool {
 		at, _ := logs[tp].wholeUntil(row.Producer.ID)
-		return !at.Before(needed)
+		return !at.Before(needed) || logs[tp].hasRetired(row.Producer.ID)
 	}), last
 }
 

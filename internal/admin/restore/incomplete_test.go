@@ -1,6 +1,7 @@
 package restore
 
 import (
+	"math"
 	"slices"
 	"testing"
 	"time"
@@ -20,6 +21,11 @@ func TestBehind(t *testing.T) {
 		return logEnd{producers: []commitlog.ProducerInfo{{ProducerID: 7, TxnStartOffset: 3}},
 			ends: []commitlog.TxnEnd{{ProducerID: 7, FirstOffset: 3, Commit: true, MarkerTime: markerTime}}}
 	}
+	retired := func(at int64) logEnd {
+		end := closed(at)
+		end.producers[0].Epoch = math.MaxInt16
+		return end
+	}
 
 	for name, test := range map[string]struct {
 		a, b logEnd
@@ -34,6 +40,8 @@ func TestBehind(t *testing.T) {
 			[]metadata.TopicPartition{a, b}},
 		"the logs have forgotten it":      {logEnd{newest: 2 * commit}, logEnd{newest: 2 * commit}, nil},
 		"one has a commit since a backup": {closed(commit + 9000), closed(commit), []metadata.TopicPartition{b}},
+		"a restore has retired it":        {retired(commit + 9000), retired(commit + 7000), nil},
+		"one ends before its retirement":  {retired(commit + 9000), open(-1), []metadata.TopicPartition{b}},
 	} {
 		row := metadata.Transaction{Producer: metadata.Producer{ID: 7}, Outcome: metadata.Committed,
 			ChangedAt: time.UnixMilli(commit + 1000), Participants: []metadata.TopicPartition{a, b}}
