@@ -65,6 +65,15 @@ func TestJudge(t *testing.T) {
 			p.ISR = ids(1, 2)
 		}, UnderReplicated, []string{"log directory 03000000-0000-0000-0000-000000000000 of broker 3 is not online: " +
 			"repair its disk and restart the broker, or let it come back with an empty one"}, [3]int{0, 0, 1}},
+		{"the lost directory of the last in-sync replica", func(s *State, p *metadata.Partition) {
+			s.Image.Brokers[3].Dirs = []metadata.DirID{{8}}
+			p.ISR = ids(3)
+			p.Leader = metadata.NoBroker
+		}, Leaderless, []string{"log directory 03000000-0000-0000-0000-000000000000 of broker 3 is not online: " +
+			"repair its disk and restart the broker, and do not wipe that disk, which may have the only copy of the " +
+			"last records",
+			"no in-sync replica is live: ISR [3]; if none comes back, give up the records that the bucket lacks " +
+				"with `varve cluster partitions elect orders -p 0 --unclean`"}, [3]int{1, 1, 1}},
 		{"a slow follower", func(_ *State, p *metadata.Partition) { p.ISR = ids(1, 2) },
 			UnderReplicated, []string{"broker 3 is live and not in sync: it is catching up with broker 1, or cannot " +
 				"reach it (see its log)"}, [3]int{0, 0, 1}},

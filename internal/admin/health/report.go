@@ -421,8 +421,16 @@ func (s State) whyReplica(p *metadata.Partition, id metadata.BrokerID) string {
 	case b.InShutdown:
 		return fmt.Sprintf("broker %d is shutting down", id)
 	case i >= 0 && i < len(p.Dirs) && !metadata.Electable(p, i, s.Image.Brokers):
-		return fmt.Sprintf("log directory %s of broker %d is not online: repair its disk and restart the broker, or "+
-			"let it come back with an empty one", p.Dirs[i], id)
+		return fmt.Sprintf("log directory %s of broker %d is not online: %s", p.Dirs[i], id, adviseOnDisk(p))
 	}
 	return ""
+}
+
+// adviseOnDisk says what to do about the failed disk of a replica of p. An empty one needs something to copy from.
+func adviseOnDisk(p *metadata.Partition) string {
+	const repair = "repair its disk and restart the broker"
+	if p.Leader == metadata.NoBroker && !p.BucketInSync {
+		return repair + ", and do not wipe that disk, which may have the only copy of the last records"
+	}
+	return repair + ", or let it come back with an empty one"
 }
