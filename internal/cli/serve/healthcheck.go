@@ -26,6 +26,9 @@ import (
 // records the reason.
 const healthcheckTimeout = 4 * time.Second
 
+// maxReasonBytes has room for a broker's reason with its remedy.
+const maxReasonBytes = 2 << 10
+
 // HealthcheckCommand returns varve healthcheck.
 func HealthcheckCommand() *cobra.Command {
 	var path string
@@ -133,7 +136,7 @@ func askReadyz(ctx context.Context, address string) error {
 	defer response.Body.Close()
 
 	if response.StatusCode != http.StatusOK {
-		reason, _ := io.ReadAll(io.LimitReader(response.Body, 200)) // the status alone says enough
+		reason, _ := io.ReadAll(io.LimitReader(response.Body, maxReasonBytes)) // the status alone says enough
 		return fmt.Errorf("%s answers %d %q", address, response.StatusCode, strings.TrimSpace(string(reason)))
 	}
 	return nil

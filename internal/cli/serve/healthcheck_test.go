@@ -1,9 +1,24 @@
 package serve
 
 import (
+	"net/http"
+	"net/http/httptest"
 	"strings"
 	"testing"
 )
+
+func TestTheCheckPrintsAWholeRemedy(t *testing.T) {
+	t.Parallel()
+	reason := strings.Repeat("a long cause, ", 30) + "and its remedy"
+	broker := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		http.Error(w, reason, http.StatusServiceUnavailable)
+	}))
+	defer broker.Close()
+
+	if err := askReadyz(t.Context(), broker.URL); err == nil || !strings.Contains(err.Error(), reason) {
+		t.Errorf("%v, want %q", err, reason)
+	}
+}
 
 // TestTheCheckFindsTheFileOfAContainersBroker: the file may name another port than the default.
 func TestTheCheckFindsTheFileOfAContainersBroker(t *testing.T) {
