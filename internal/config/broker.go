@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -140,8 +141,11 @@ type Broker struct {
 // errors that name the key. Only the first mistake is returned, see Examine.
 func NewBroker(set map[string]string) (*Broker, error) {
 	if unknown := UnknownNames(set); len(unknown) > 0 { // all at once: a server.properties of Kafka's has many
-		return nil, fmt.Errorf("unknown settings: %s; docs/configuration.md has those that Varve knows",
-			strings.Join(unknown, ", "))
+		advice := "docs/configuration.md has those that Varve knows"
+		if len(unknown) == 1 {
+			advice = cmp.Or(AboutUnknown(unknown[0]), advice)
+		}
+		return nil, fmt.Errorf("unknown settings: %s; %s", strings.Join(unknown, ", "), advice)
 	}
 	b, mistakes := Examine(set)
 	if len(mistakes) > 0 {

@@ -31,7 +31,7 @@ func TestBadFlagsAreRefusedBeforeAnythingIsWritten(t *testing.T) {
 		"--expose --advertise varve:0":              "want a port",
 		"--expose --brokers 3 --advertise a:1,b:2":  "one for each broker",
 		"--set hunter2":                             "--set number 1 is not name=value",
-		"--set num.partition=3":                     "unknown settings: num.partition",
+		"--set num.partition=3":                     "unknown settings: num.partition; write num.partitions",
 		"--set num.partitions=many":                 "num.partitions",
 		"--set listeners=PLAINTEXT://0.0.0.0:9092":  "use --listen",
 		"--set advertised.listeners=A://a:1":        "--advertise",
