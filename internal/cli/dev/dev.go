@@ -298,7 +298,7 @@ func (o devOptions) settings(metadataURL string) map[string]string {
 // person can copy. addr may be several addresses, comma-separated. web is an HTTP port, registry a URL.
 func (o devOptions) welcome(addr, web, registry string) string {
 	data := " data=" + o.data + "\n" + o.exposureNotice() + o.missingBrokersWarning() +
-		o.otherClusterWarning(addr, web, registry)
+		o.otherClusterWarning(addr, web, registry) + o.firstTopicStep(addr)
 	urls := consoleLine(web)
 	if registry != "" {
 		urls = "registry: " + registry + "\n" + urls
@@ -309,6 +309,25 @@ func (o devOptions) welcome(addr, web, registry string) string {
 		return data + urls + o.security.firstSteps(addr)
 	}
 	return data + firstSteps(addr) + urls
+}
+
+// firstTopicStep returns the command that creates the topic of the first steps, if their clients cannot.
+func (o devOptions) firstTopicStep(addr string) string {
+	cfg, _ := config.Examine(o.given) // parseGiven has refused mistakes
+	if cfg.AutoCreateTopics {
+		return ""
+	}
+
+	topic, login := "first", ""
+	if o.security != nil {
+		topic = "alice.first"
+		login = " --command-config " + quoteArgument(o.security.File("alice", "client.properties"))
+	}
+	return fmt.Sprintf(`
+Clients cannot create topics by using them. Create the one of the examples below, unless it exists:
+
+    varve topic create %s --brokers %s%s
+`, topic, addr, login)
 }
 
 // devConfigName is the file in a broker's directory with its settings.
