@@ -26,7 +26,8 @@ func TestTheFirstStepsWithoutAutomaticTopics(t *testing.T) {
 			dev := testcluster.StartDev(t, t.TempDir(), secure, "--set", "auto.create.topics.enable=false")
 			var steps []string
 			testcluster.Eventually(t, time.Minute, func() error {
-				if steps = kcatSteps.FindStringSubmatch(withoutLog(dev.LogText(t))); steps == nil {
+				steps = kcatSteps.FindStringSubmatch(withoutLog(dev.LogText(t)))
+				if steps == nil {
 					return errors.New("no commands for kcat are printed")
 				}
 				return nil
