@@ -64,8 +64,8 @@ func (e logEnd) wholeUntil(producer int64) (at time.Time, isMarker bool) {
 	return time.Time{}, false
 }
 
-// hasRetired reports whether the log has the marker after which a producer cannot write. An earlier restore sends one to
-// each participant when that gets a leader, so their times differ.
+// hasRetired reports whether the log has the marker after which a producer cannot write. An earlier restore sends one
+// to each participant when that gets a leader, so their times differ.
 func (e logEnd) hasRetired(producer int64) bool {
 	return slices.ContainsFunc(e.producers, func(p commitlog.ProducerInfo) bool {
 		return p.ProducerID == producer && p.Epoch > txnrow.LastEpoch
