@@ -94,9 +94,9 @@ func TestWhatKeepsABrokerFromPostgresIsAnOutage(t *testing.T) {
 			// Connections end soon, so that the change concerns new ones, too.
 			w := startWatched(t, url+"&pool_max_conn_lifetime=100ms")
 			use := func() error { _, err := w.store.FetchOffsets(t.Context(), "group", nil); return err }
-			if err := use(); err != nil || w.out(t) {
-				t.Fatal(err)
-			}
+
+			// On a busy machine one of so many logins can time out. That is an outage too, and passes.
+			await(t, "a broker without an outage", func() bool { return use() == nil && !w.out(t) })
 
 			w.store.DB().SetRelapse(time.Hour)
 			change(c.keep)
@@ -117,7 +117,8 @@ func TestWhatKeepsABrokerFromPostgresIsAnOutage(t *testing.T) {
 				return err == nil && strings.Contains(now.Trouble[1], c.cause)
 			})
 
-			if strings.Contains(w.log.String(), "is back") || w.node.Fenced() {
+			_, sinceCause, found := strings.Cut(w.log.String(), "SQLSTATE "+c.cause)
+			if !found || strings.Contains(sinceCause, "is back") || w.node.Fenced() {
 				t.Errorf("fenced %v, and the log says\n%s", w.node.Fenced(), w.log.String())
 			}
 
