@@ -129,21 +129,22 @@ func (c *stateCluster) await(what string, isWanted func([]metadata.RemoteSegment
 	})
 }
 
-// upload returns when the bucket has all records.
+// upload returns when the bucket has all records written so far. The log may grow meanwhile: after a restore the
+// coordinator writes abort markers in the background.
 func (c *stateCluster) upload() {
 	c.t.Helper()
 	end := c.logEnd()
 	c.await("upload", func(rows []metadata.RemoteSegment) bool {
-		return len(rows) > 0 && rows[len(rows)-1].EndOffset == end
+		return len(rows) > 0 && rows[len(rows)-1].EndOffset >= end
 	}, "tail", "upload")
 }
 
-// compact returns when a pass has looked at all records, and has changed the first segment.
+// compact returns when a pass has looked at all records written so far, and has changed the first segment.
 func (c *stateCluster) compact() {
 	c.t.Helper()
-	c.upload()
 	end := c.logEnd()
-	c.await("pass", func(rows []metadata.RemoteSegment) bool { return rows[0].CompactedTo == end }, "upload",
+	c.upload()
+	c.await("pass", func(rows []metadata.RemoteSegment) bool { return rows[0].CompactedTo >= end }, "upload",
 		"compact-small")
 }
 
