@@ -35,9 +35,16 @@ var served = []kmsg.ApiVersionsResponseApiKey{
 // codeOfFailure stands for an error of Source.Failures. No client tries again after it.
 var codeOfFailure = kerr.UnknownServerError.Code
 
-// Serve responds in the background to the requests of a client in this process, until either end is closed.
+// Serve responds in the background to the requests of a client in this process, until either end is closed. A
+// closed Source closes conn at once: a client may still be connecting when its own Close has returned.
 func (s *Source) Serve(conn io.ReadWriteCloser) {
-	s.serving.Go(func() {
+	if !s.admit() {
+		_ = conn.Close()
+		return
+	}
+
+	go func() {
+		defer s.serving.Done()
 		defer conn.Close()
 		stop := context.AfterFunc(s.ctx, func() { _ = conn.Close() })
 		defer stop()
@@ -57,7 +64,18 @@ func (s *Source) Serve(conn io.ReadWriteCloser) {
 				return
 			}
 		}
-	})
+	}()
+}
+
+// admit adds a connection to those that Close waits for. It returns false if the Source has ended.
+func (s *Source) admit() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.ctx.Err() != nil {
+		return false
+	}
+	s.serving.Add(1)
+	return true
 }
 
 func readRequest(conn io.Reader) (_ kmsg.Request, correlation int32, _ error) {

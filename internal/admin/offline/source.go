@@ -124,7 +124,11 @@ func withAge(at time.Time) string {
 
 // Close comes after the clients are closed.
 func (s *Source) Close() {
+	// With the lock, no connection is admitted once the wait has begun.
+	s.mu.Lock()
 	s.cancel()
+	s.mu.Unlock()
+
 	s.serving.Wait()
 	s.current.close()
 }

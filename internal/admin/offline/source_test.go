@@ -164,3 +164,41 @@ func TestRecordsThatAreRemovedDuringAReadAreNotSkipped(t *testing.T) {
 		t.Errorf("got %v, %v", got, err)
 	}
 }
+
+// lateConn notes its Close without a lock, so the race detector reports one from another goroutine.
+type lateConn struct {
+	net.Conn
+	closed bool
+}
+
+func (c *lateConn) Close() error {
+	c.closed = true
+	return c.Conn.Close()
+}
+
+// A client of franz-go may dial after its Close has returned.
+func TestAClosedSourceRefusesConnections(t *testing.T) {
+	t.Parallel()
+	c := start(t)
+	c.write(0, "a")
+	c.upload()
+	c.backUp()
+
+	var source *offline.Source
+
+	// Cleanups run in reverse order, so this follows the one that closes the Source.
+	t.Cleanup(func() {
+		if source == nil {
+			return // open has failed the test
+		}
+		near, far := net.Pipe()
+		defer near.Close()
+
+		late := &lateConn{Conn: far}
+		source.Serve(late)
+		if !late.closed {
+			t.Error("a closed Source serves a connection")
+		}
+	})
+	source, _ = c.open()
+}
