@@ -114,11 +114,29 @@ func stagePath(t *testing.T, brokers int) *pathScene {
 
 func beginPath(t *testing.T, brokers int, path, fallback string) *pathScene {
 	s := stagePath(t, brokers)
+	s.startTraffic(path, fallback)
+	return s
+}
+
+func (s *pathScene) startTraffic(path, fallback string) {
 	s.createTopics(map[string]string{"varve.replication.path": path, "varve.replication.fallback": fallback})
 	s.startLoad("p", kgo.WithHooks(s))
 	s.startWriters()
 	s.awaitAcks("at first")
-	return s
+}
+
+// awaitBackup waits for a backup that begins after the call.
+func (s *pathScene) awaitBackup() {
+	s.t.Helper()
+	began := float64(time.Now().UnixMilli()) / 1000
+	testcluster.Eventually(s.t, wait, func() error {
+		for _, b := range s.Brokers() {
+			if b.Metric(s.t, "varve_backup_timestamp_seconds") > began {
+				return nil
+			}
+		}
+		return errors.New("no new backup")
+	})
 }
 
 // says waits until a command prints a pattern, whatever its status.
@@ -298,6 +316,7 @@ func (s *pathScene) loseDisks(andPostgres bool) {
 		s.Postgres.Stop()
 		s.Reconfigure(s.t, testcluster.Database(testpg.URL(s.t)))
 		s.t.Cleanup(func() { s.KillAll(s.t) }) // before that database is dropped
+		s.t.Cleanup(s.writers.Stop)            // before that: without brokers, a transaction never ends
 		s.says("restore --disks-lost --take-over --wait 0 --config "+s.ConfigFile(1), "varve restore accept")
 	}
 	s.StartAll(s.t)
@@ -313,7 +332,9 @@ func TestAcknowledgedRecordsOutliveAllDisks(t *testing.T) {
 	for _, brokers := range []int{1, 3} {
 		for _, andPostgres := range []bool{false, true} {
 			t.Run(fmt.Sprint(brokers, andPostgres), func(t *testing.T) {
-				s := beginPath(t, brokers, "bucket", "none")
+				s := stagePath(t, brokers)
+				s.awaitBackup() // the first may know only one broker, and a restore gives no replicas to others
+				s.startTraffic("bucket", "none")
 				s.says("cluster status", "backup +ok")
 				s.pass(time.Duration(1000+s.random.IntN(1000)) * time.Millisecond)
 				s.loseDisks(andPostgres)
