@@ -81,6 +81,9 @@ func Drill(ctx context.Context, o Options, connect func(context.Context) (*kgo.C
 	if n := len(trial.report.Tails.Recovered); n > 0 {
 		say("tail objects have later records of %s", textfmt.Count(n, "partition"))
 	}
+	for _, f := range trial.report.Tails.FewerReplicas {
+		say("%s", f)
+	}
 	report := reportDrill(out, differences)
 	report.Tails, report.NotChecked = trial.report.Tails, drilled.Unchecked(inventory.Restore)
 	for _, u := range report.NotChecked {

@@ -17,6 +17,8 @@ type tailReport struct {
 	Gaps      []offsetRange `json:"gaps,omitempty"` // shipped, but behind a gap or damage
 	Damaged   []string      `json:"damaged_objects,omitempty"`
 	Topics    []topicChange `json:"topics,omitempty"`
+
+	FewerReplicas []fewerReplicas `json:"fewer_replicas,omitempty"`
 }
 
 // An offsetRange is the offsets [From, To) of a partition.
@@ -31,6 +33,19 @@ type offsetRange struct {
 type topicChange struct {
 	Topic  string `json:"topic"`
 	Change string `json:"change"` // created, deleted, restored or altered
+}
+
+// fewerReplicas is a topic that comes back with a lower replication factor than it had. A restore knows only the
+// brokers and assignments of the backup.
+type fewerReplicas struct {
+	Topic string `json:"topic"`
+	Had   int    `json:"had"`
+	Has   int    `json:"has"`
+}
+
+func (f fewerReplicas) String() string {
+	return fmt.Sprintf("topic %q comes back with %s instead of %d, because the backup is older than its brokers or "+
+		"its reassignment", f.Topic, textfmt.Count(f.Has, "replica"), f.Had)
 }
 
 // addShippedTopic says how the tails, which state s, have changed a topic. was and is may be nil.
@@ -62,6 +77,24 @@ func (report *Report) addShippedTopic(was, is *metadata.Topic, s *tiering.Replay
 	if is.IsVisible() && (was == nil || len(was.Partitions) < len(is.Partitions)) {
 		report.LateTopics = append(report.LateTopics, is.Name)
 	}
+}
+
+// addFewerReplicas warns if a topic has a lower replication factor than the tails state in s. topic may be nil.
+func (report *Report) addFewerReplicas(topic *metadata.Topic, s *tiering.ReplayTopic) {
+	if !topic.IsVisible() || len(topic.Partitions) == 0 {
+		return
+	}
+
+	// Tails state the factor of the first partition.
+	f := fewerReplicas{Topic: topic.Name, Had: int(s.ReplicationFactor), Has: topic.Partitions[0].ReplicationFactor()}
+	if f.Has >= f.Had {
+		return
+	}
+
+	report.Tails.FewerReplicas = append(report.Tails.FewerReplicas, f)
+	report.say("%s", f)
+	report.say("  when the brokers run, add replicas with `varve cluster partitions move %s -p PARTITION:BROKER,...`",
+		f.Topic)
 }
 
 // addTails says which records tail objects have, and where these fail.

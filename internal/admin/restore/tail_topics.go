@@ -44,6 +44,7 @@ func (t *tails) adoptTopics(ctx context.Context, report *Report) error {
 	}
 	for _, s := range later {
 		report.addShippedTopic(im.Topics[s.ID], now.Topics[s.ID], s)
+		report.addFewerReplicas(now.Topics[s.ID], s)
 	}
 	return nil
 }

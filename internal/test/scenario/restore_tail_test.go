@@ -85,6 +85,32 @@ func TestTailsBringBackChangesOfTopics(t *testing.T) {
 	c.wantAll("old", abc)
 }
 
+func TestARestoreNamesTopicsThatGetFewerReplicas(t *testing.T) {
+	testenv.CI(t)
+	t.Parallel()
+	c, moment := startWithTail(t)
+	c.addBroker()
+	c.createOn("late", []int32{1, 2})
+	c.createOn("single", []int32{2})
+	testcli.MustSay(t, "", words("cluster partitions move flights -p 0:1,2 --wait", "--brokers", c.addr)...)
+	c.produce(c.client, "d")
+	c.awaitTail(4)
+	c.lose()
+
+	const fewer = " comes back with 1 replica instead of 2"
+	c.removeBackupsAfter(moment)
+	c.says("restore --drill", `"late"`+fewer, `"flights"`+fewer)
+	said := c.restoreSaying(moment, true, `"late"`+fewer, `"flights"`+fewer, `"single" was created`)
+	if strings.Contains(said, `"single" comes back with`) {
+		t.Errorf("a topic that has all its replicas is named:\n%s", said)
+	}
+
+	c.addBroker()
+	advice := strings.ReplaceAll(said, "PARTITION:BROKER,...", "0:1,2")
+	testcli.RunAdvice(t, advice, "cluster partitions move late", "--wait", "--brokers", c.addr)
+	c.awaitCount(2, `SELECT cardinality(isr) FROM partition JOIN topic USING (topic_id) WHERE name = 'late'`)
+}
+
 // A restore does not know the brokers' defaults.
 func TestTailOfATopicThatIsCompactedByDefault(t *testing.T) {
 	testenv.CI(t)
