@@ -74,7 +74,9 @@ func startLoad(c *cluster, p plan) *load {
 	c.t.Cleanup(func() {
 		_ = l.stopPlain(0) // it still runs only after a failure
 		l.writers.Stop()
-		l.copiers.Stop()
+		// The copiers, too, still run only after a failure. If no broker is left then, one that has sent a batch waits
+		// for the response for ever.
+		go l.copiers.Stop()
 		for _, v := range l.history.Violations() {
 			c.t.Error(v)
 		}

@@ -5,6 +5,7 @@ package orchestrator
 import (
 	"cmp"
 	"flag"
+	"runtime"
 	"sync"
 	"testing"
 	"time"
@@ -14,11 +15,15 @@ import (
 	"varve/internal/test/testpg"
 )
 
+// sequencesPerCore leaves CPU time for each sequence's Postgres and up to five brokers. With twice as many on slow
+// cores, logins to Postgres time out in sequences that have no fault.
+const sequencesPerCore = 3
+
 var (
 	sequences  = flag.Int("sequences", 0, "how many sequences run (default 10 of each kind, in CI 5 in all)")
 	steps      = flag.Int("steps", 0, "steps of a sequence (default 6, in CI 2)")
 	firstSeed  = flag.Uint64("seed", 0, "seed of the first sequence (default VARVE_TEST_SEED, or 1)")
-	concurrent = flag.Int("concurrent", 12, "how many sequences run at once")
+	concurrent = flag.Int("concurrent", sequencesPerCore*runtime.NumCPU(), "how many sequences run at once")
 	patient    = flag.Bool("patient", false, "after a scale-in, wait for varve.replace.after.ms instead of scaling out")
 )
 
