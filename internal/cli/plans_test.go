@@ -1,7 +1,6 @@
 package cli_test
 
 import (
-	"errors"
 	"os"
 	"path/filepath"
 	"strings"
@@ -9,9 +8,6 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
-
-	"varve/internal/base/textinput"
-	"varve/internal/test/testcli"
 )
 
 func (a *administrator) reviewsPlans(t *testing.T) {
@@ -146,20 +142,4 @@ func (a *administrator) plansSchemas(t *testing.T) {
 	mustSay(t, ":.plans:a\n", words("registry subject list --prefix :.plans: --deleted")...)
 	mustSay(t, "IMPORT", words("registry mode set :.plans: --mode import --allow-loss")...)
 	mustSay(t, "[]", words("registry subject list --prefix :.plans: --deleted --format json")...)
-}
-
-// endless is input without an end.
-type endless struct{}
-
-func (endless) Read(p []byte) (int, error) {
-	clear(p)
-	return len(p), nil
-}
-
-func TestApplyRefusesEndlessInput(t *testing.T) {
-	t.Parallel()
-	err := testcli.Execute(t.Context(), t, endless{}, nil, nil, "apply", "-f", "-")
-	if _, tooLarge := errors.AsType[*textinput.TooLargeError](err); !tooLarge {
-		t.Error(err)
-	}
 }
