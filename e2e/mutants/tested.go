@@ -349,7 +349,7 @@ var generalMistakes = []testedMistake{
 		[]edit{{"replica/mirror.go",
 			`} else if state.IsReadOnly() {`,
 			`} else if false {`}}}},
-	{"internal/cluster/takeover", "TestATakeoverNeedsNoNewestIndex", mistake{
+	{"internal/test/scenario", "TestATakeoverNeedsNoNewestIndex", mistake{
 		"a takeover discards the tail behind a lost index",
 		[]edit{{"tiering/internal/replay/replay.go",
 			`ends.AllOpen = true`,
@@ -413,17 +413,17 @@ var generalMistakes = []testedMistake{
 		[]edit{{"replica/bucket_path.go",
 			`p.viaBucket() || p.bucketInSync.Load()`,
 			`p.viaBucket()`}}}},
-	{"internal/cluster/takeover", "TestAReplacedLeaderAcknowledgesNothing", mistake{
+	{"internal/test/scenario", "TestAReplacedLeaderAcknowledgesNothing", mistake{
 		"fence: a takeover writes none",
 		[]edit{{"tiering/internal/rebuild/takeover.go",
 			`r.Fences.Raise(ctx, im.Version)`,
 			`r.Fences.Raise(ctx, 0)`}}}},
-	{"internal/cluster/takeover", "TestAReplacedLeaderAcknowledgesNothing", mistake{
+	{"internal/test/scenario", "TestAReplacedLeaderAcknowledgesNothing", mistake{
 		"fence: a leader reads none behind its PUT",
 		[]edit{{"tiering/internal/tail/writer.go",
 			`wr.urgent && wr.w.Fences != nil`,
 			`false`}}}},
-	{"internal/cluster/takeover", "TestAReplacedLeaderAcknowledgesNothing", mistake{
+	{"internal/test/scenario", "TestAReplacedLeaderAcknowledgesNothing", mistake{
 		"fence: a leader goes by an image that is older",
 		[]edit{{"tiering/internal/ship/fence.go",
 			`version := s.Fences.Version()`,
@@ -433,7 +433,7 @@ var generalMistakes = []testedMistake{
 		[]edit{{"internal/bucket/fence/fence.go",
 			`put(ctx, b, key, version, true)`,
 			`put(ctx, b, key, version, false)`}}}},
-	{"internal/bucket", "TestAFenceCountsOnlyInBothStoresOfAMove", mistake{
+	{"internal/bucket/buckets/drivertest", "TestAFenceCountsOnlyInBothStoresOfAMove", mistake{
 		"fence: one store of a move lacks it",
 		[]edit{{"internal/bucket/dual.go",
 			`if strings.HasPrefix(key, fence.Prefix) {`,
@@ -453,7 +453,7 @@ var generalMistakes = []testedMistake{
 		[]edit{{"internal/replication/bucketisr/bucketisr.go",
 			`if isStrict && `,
 			`if false && `}}}},
-	{"internal/cluster/takeover", "TestATakeoverAfterACrashNoticesALostTailObject", mistake{
+	{"internal/test/scenario", "TestATakeoverAfterACrashNoticesALostTailObject", mistake{
 		"a takeover overlooks a gap below the high watermark",
 		[]edit{{"tiering/internal/replay/committed.go",
 			`surviving(leader.committed, leader.Epoch)`,
@@ -475,12 +475,12 @@ var generalMistakes = []testedMistake{
 		[]edit{{"internal/bucket/buckets/route.go",
 			`err != nil || !is {`,
 			`err != nil || !is || true {`}}}},
-	{"internal/bucket", "TestAPutThatOverlapsASwitchReachesTheTarget", mistake{
+	{"internal/bucket/buckets/drivertest", "TestAPutThatOverlapsASwitchReachesTheTarget", mistake{
 		"move: an upload that began earlier misses the target",
 		[]edit{{"internal/bucket/handle.go",
 			`err = do(*used)`,
 			`return do(*used)`}}}},
-	{"internal/bucket", "TestAnErasureFindsWhatOnlyTheTargetHas", mistake{
+	{"internal/bucket/buckets/drivertest", "TestAnErasureFindsWhatOnlyTheTargetHas", mistake{
 		"move: an erasure overlooks what only the target has",
 		[]edit{{"internal/bucket/dual.go",
 			`v.Current && exists[v.Key]`,

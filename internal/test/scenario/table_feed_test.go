@@ -1,4 +1,4 @@
-package feed_test
+package scenario
 
 import (
 	"os"
@@ -23,7 +23,7 @@ const segmentPerRecord = "internal.segment.bytes=1000"
 
 func TestTransactionsAndLeaderChanges(t *testing.T) {
 	t.Parallel()
-	c := startCluster(t, testpg.URL(t), 6, 3)
+	c := startFeedCluster(t, testpg.URL(t), 6, 3)
 	plain, aborted, open := c.client(), c.begin("aborted"), c.begin("open")
 	for p, key := range strings.Fields("a b c d e f") {
 		c.produce(plain, int32(p), key)
@@ -51,7 +51,7 @@ func TestTransactionsAndLeaderChanges(t *testing.T) {
 
 func TestHistoryInTheBucket(t *testing.T) {
 	t.Parallel()
-	c := startCluster(t, testpg.URL(t), 1, 1, segmentPerRecord, "local.retention.bytes=0")
+	c := startFeedCluster(t, testpg.URL(t), 1, 1, segmentPerRecord, "local.retention.bytes=0")
 	plain, early, late := c.client(), c.begin("early"), c.begin("late")
 	c.produce(plain, 0, "a")
 	c.produce(early, 0, "x")
@@ -92,11 +92,11 @@ func TestHistoryInTheBucket(t *testing.T) {
 func TestNewRecordsPassABacklog(t *testing.T) {
 	t.Parallel()
 	testenv.CI(t)
-	c := startCluster(t, testpg.URL(t), 1, 1)
+	c := startFeedCluster(t, testpg.URL(t), 1, 1)
 	client := c.client()
 	c.produce(client, 0, strings.Repeat("old ", 5000)+"new")
 	var start kadm.Offsets
-	start.AddOffset(topic, 0, 7, -1) // inside a batch
+	start.AddOffset(feedTopic, 0, 7, -1) // inside a batch
 	_, err := kadm.NewClient(client).DeleteRecords(t.Context(), start)
 	c.check(err)
 
@@ -111,7 +111,7 @@ func TestNewRecordsPassABacklog(t *testing.T) {
 func TestCompactedTopic(t *testing.T) {
 	t.Parallel()
 	testenv.CI(t)
-	c := startCluster(t, testpg.URL(t), 1, 1, segmentPerRecord, "cleanup.policy=compact")
+	c := startFeedCluster(t, testpg.URL(t), 1, 1, segmentPerRecord, "cleanup.policy=compact")
 	client := c.client()
 	for key := range strings.FieldsSeq("a a b a c") {
 		c.produce(client, 0, key)
@@ -128,8 +128,8 @@ func TestCompactedTopic(t *testing.T) {
 }
 
 // firstKey returns the key of the first record that a consumer gets.
-func (c *cluster) firstKey() string {
-	consumer := c.client(kgo.ConsumeTopics(topic))
+func (c *feedCluster) firstKey() string {
+	consumer := c.client(kgo.ConsumeTopics(feedTopic))
 	defer consumer.Close()
 	fetches := consumer.PollRecords(c.t.Context(), 1)
 	c.check(fetches.Err())
@@ -139,7 +139,7 @@ func (c *cluster) firstKey() string {
 func TestUncleanElection(t *testing.T) {
 	t.Parallel()
 	testenv.CI(t)
-	c := startCluster(t, testpg.URL(t), 1, 2, "unclean.leader.election.enable=true")
+	c := startFeedCluster(t, testpg.URL(t), 1, 2, "unclean.leader.election.enable=true")
 	plain, cut := c.client(), c.begin("cut")
 	c.produce(plain, 0, "a")
 	c.want("a", "")
@@ -163,14 +163,14 @@ func TestUncleanElection(t *testing.T) {
 	c.check(testwait.Retry(time.Minute, 10*time.Millisecond, func() error {
 		c.Update(t, c.running()...)
 		keys := c.keys()
-		if listed, _ := admin.ListCommittedOffsets(t.Context(), topic); listed[topic][0].Offset >= 6 {
+		if listed, _ := admin.ListCommittedOffsets(t.Context(), feedTopic); listed[feedTopic][0].Offset >= 6 {
 			return nil
-		} else if listed[topic][0].Offset == 1 && !slices.Equal(keys, []string{"a"}) {
+		} else if listed[feedTopic][0].Offset == 1 && !slices.Equal(keys, []string{"a"}) {
 			t.Fatalf("the table has %q while the transaction hangs", keys)
 		}
-		return kafkaops.AbortHanging(t.Context(), admin, kafkaops.PartitionName{Topic: topic}, 1)
+		return kafkaops.AbortHanging(t.Context(), admin, kafkaops.PartitionName{Topic: feedTopic}, 1)
 	}))
-	consumer := c.client(kgo.ConsumeTopics(topic), kgo.FetchIsolationLevel(kgo.ReadCommitted()))
+	consumer := c.client(kgo.ConsumeTopics(feedTopic), kgo.FetchIsolationLevel(kgo.ReadCommitted()))
 	var consumed []string
 	for !slices.Contains(consumed, "e") {
 		fetches := consumer.PollFetches(t.Context())
@@ -187,7 +187,7 @@ func TestOutages(t *testing.T) {
 	t.Parallel()
 	testenv.CI(t)
 	server := testpg.Server(t)
-	c := startCluster(t, server.URL(), 1, 3)
+	c := startFeedCluster(t, server.URL(), 1, 3)
 	client := c.client()
 	c.produce(client, 0, "a")
 	c.want("a", "")

@@ -1,4 +1,4 @@
-package takeover_test
+package scenario
 
 import (
 	"context"
@@ -17,33 +17,31 @@ import (
 	"varve/internal/test/testpg"
 )
 
-func TestMain(m *testing.M) { testcluster.Main(testpg.Main(m)) }
+const takeoverTimeout = 2 * time.Minute
 
-const patience = 2 * time.Minute
-
-type cluster struct {
+type takeoverCluster struct {
 	*testcluster.Cluster
 	t   *testing.T
 	ctx context.Context
 }
 
-func start(t *testing.T, options ...testcluster.ClusterOption) cluster {
+func startTakeoverCluster(t *testing.T, options ...testcluster.ClusterOption) takeoverCluster {
 	t.Helper()
 	t.Parallel()
 	c := testcluster.New(t, inprocess.Run(), testcluster.Options(options...))
-	ctx, cancel := context.WithTimeout(t.Context(), 2*patience)
+	ctx, cancel := context.WithTimeout(t.Context(), 2*takeoverTimeout)
 	t.Cleanup(cancel)
-	return cluster{c, t, ctx}
+	return takeoverCluster{c, t, ctx}
 }
 
-func (c cluster) check(err error) {
+func (c takeoverCluster) check(err error) {
 	c.t.Helper()
 	if err != nil {
 		c.t.Fatal(err)
 	}
 }
 
-func (c cluster) client(options ...kgo.Opt) *kgo.Client {
+func (c takeoverCluster) client(options ...kgo.Opt) *kgo.Client {
 	c.t.Helper()
 	client, err := kgo.NewClient(append(options, kgo.SeedBrokers(strings.Split(c.Bootstrap(), ",")...),
 		kgo.MetadataMinAge(100*time.Millisecond), kgo.FetchMaxWait(100*time.Millisecond),
@@ -53,7 +51,7 @@ func (c cluster) client(options ...kgo.Opt) *kgo.Client {
 	return client
 }
 
-func (c cluster) create(topic string, partitions int32, replicas int16, settings ...string) {
+func (c takeoverCluster) create(topic string, partitions int32, replicas int16, settings ...string) {
 	c.t.Helper()
 	configs := map[string]*string{}
 	for _, s := range settings {
@@ -65,19 +63,19 @@ func (c cluster) create(topic string, partitions int32, replicas int16, settings
 }
 
 // produce writes each of values, with itself as the key.
-func (c cluster) produce(client *kgo.Client, topic string, values ...string) {
+func (c takeoverCluster) produce(client *kgo.Client, topic string, values ...string) {
 	c.t.Helper()
 	for _, v := range values {
 		c.check(client.ProduceSync(c.ctx, &kgo.Record{Topic: topic, Key: []byte(v), Value: []byte(v)}).FirstErr())
 	}
 }
 
-func (c cluster) reader(topic string) *kgo.Client {
+func (c takeoverCluster) reader(topic string) *kgo.Client {
 	return c.client(kgo.ConsumeTopics(topic), kgo.FetchIsolationLevel(kgo.ReadCommitted()))
 }
 
 // expect wants these values next, in any order.
-func (c cluster) expect(client *kgo.Client, want ...string) {
+func (c takeoverCluster) expect(client *kgo.Client, want ...string) {
 	c.t.Helper()
 	var got []string
 	for len(got) < len(want) && c.ctx.Err() == nil {
@@ -88,7 +86,7 @@ func (c cluster) expect(client *kgo.Client, want ...string) {
 	}
 }
 
-func (c cluster) wipe(ids ...int) {
+func (c takeoverCluster) wipe(ids ...int) {
 	c.t.Helper()
 	for _, id := range ids {
 		c.check(os.RemoveAll(c.LogDir(id)))
@@ -96,9 +94,9 @@ func (c cluster) wipe(ids ...int) {
 }
 
 // await waits until so many rows match a FROM clause.
-func (c cluster) await(want int, from string) {
+func (c takeoverCluster) await(want int, from string) {
 	c.t.Helper()
-	testcluster.Eventually(c.t, patience, func() error {
+	testcluster.Eventually(c.t, takeoverTimeout, func() error {
 		if n := testpg.Count(c.t, c.DatabaseURL(), "SELECT count(*) FROM "+from); n != want {
 			return fmt.Errorf("%d rows in %s, want %d", n, from, want)
 		}
@@ -106,9 +104,9 @@ func (c cluster) await(want int, from string) {
 	})
 }
 
-func (c cluster) awaitLog(id int, text string) {
+func (c takeoverCluster) awaitLog(id int, text string) {
 	c.t.Helper()
-	testcluster.Eventually(c.t, patience, func() error {
+	testcluster.Eventually(c.t, takeoverTimeout, func() error {
 		if !strings.Contains(c.Broker(id).LogText(c.t), text) {
 			return fmt.Errorf("broker %d has not logged %q", id, text)
 		}
@@ -116,7 +114,7 @@ func (c cluster) awaitLog(id int, text string) {
 	})
 }
 
-func (c cluster) awaitLeadersWithoutLoss() {
+func (c takeoverCluster) awaitLeadersWithoutLoss() {
 	c.t.Helper()
 	c.await(0, "partition WHERE leader = -1 OR recovery = 1")
 	c.await(0, "partition_loss")

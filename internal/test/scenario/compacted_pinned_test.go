@@ -1,4 +1,4 @@
-package pin_test
+package scenario
 
 import (
 	"bytes"
@@ -22,26 +22,23 @@ import (
 	"varve/internal/test/testcluster"
 	"varve/internal/test/testcluster/inprocess"
 	"varve/internal/test/testenv"
-	"varve/internal/test/testpg"
 	"varve/internal/test/testwait"
 	"varve/metadata"
 	"varve/tiering/buckettest"
 	_ "varve/tiering/s3" // registers s3://
 )
 
-func TestMain(m *testing.M) { os.Exit(testpg.Main(m).Run()) }
-
-// A cluster has two brokers whose jobs run on request, and a bucket that may be away.
-type cluster struct {
+// A pinCluster has two brokers whose jobs run on request, and a bucket that may be away.
+type pinCluster struct {
 	*testcluster.Cluster
 	t    *testing.T
 	away atomic.Bool
 	ends map[string]int64 // by topic
 }
 
-func startCluster(t *testing.T) *cluster {
+func startPinCluster(t *testing.T) *pinCluster {
 	t.Helper()
-	c := &cluster{t: t, ends: map[string]int64{}}
+	c := &pinCluster{t: t, ends: map[string]int64{}}
 	store := buckettest.Amazon.NewStore()
 	bucket := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if c.away.Load() {
@@ -56,19 +53,19 @@ func startCluster(t *testing.T) *cluster {
 	return c
 }
 
-func (c *cluster) check(err error) {
+func (c *pinCluster) check(err error) {
 	c.t.Helper()
 	if err != nil {
 		c.t.Fatal(err)
 	}
 }
 
-func (c *cluster) retry(try func() error) {
+func (c *pinCluster) retry(try func() error) {
 	c.t.Helper()
 	c.check(testwait.Retry(30*time.Second, 10*time.Millisecond, try))
 }
 
-func (c *cluster) client(opts ...kgo.Opt) *kgo.Client {
+func (c *pinCluster) client(opts ...kgo.Opt) *kgo.Client {
 	c.t.Helper()
 	client, err := kgo.NewClient(append(opts, kgo.SeedBrokers(strings.Split(c.Bootstrap(), ",")...),
 		kgo.MetadataMinAge(10*time.Millisecond), kgo.ProducerBatchCompression(kgo.NoCompression()),
@@ -79,7 +76,7 @@ func (c *cluster) client(opts ...kgo.Opt) *kgo.Client {
 	return client
 }
 
-func (c *cluster) create(topic string) metadata.TopicID {
+func (c *pinCluster) create(topic string) metadata.TopicID {
 	c.t.Helper()
 	created, err := kadm.NewClient(c.client()).CreateTopic(c.t.Context(), 1, 2, map[string]*string{
 		"cleanup.policy": new("compact"), "min.cleanable.dirty.ratio": new("0"), "varve.upload.max.age.ms": new("1"),
@@ -89,7 +86,7 @@ func (c *cluster) create(topic string) metadata.TopicID {
 }
 
 // transact writes records such as "key=value", or "key" for a tombstone, and waits for the marker.
-func (c *cluster) transact(topic string, end kgo.TransactionEndTry, records ...string) {
+func (c *pinCluster) transact(topic string, end kgo.TransactionEndTry, records ...string) {
 	c.t.Helper()
 	ctx, client := c.t.Context(), c.client(kgo.TransactionalID(topic))
 	c.check(client.BeginTransaction())
@@ -107,7 +104,7 @@ func (c *cluster) transact(topic string, end kgo.TransactionEndTry, records ...s
 }
 
 // awaitOffset runs jobs until list returns the end of the last transaction.
-func (c *cluster) awaitOffset(topic string, list func(context.Context, ...string) (kadm.ListedOffsets, error),
+func (c *pinCluster) awaitOffset(topic string, list func(context.Context, ...string) (kadm.ListedOffsets, error),
 	jobs ...string) {
 	c.t.Helper()
 	c.retry(func() error {
@@ -121,14 +118,14 @@ func (c *cluster) awaitOffset(topic string, list func(context.Context, ...string
 }
 
 // offload leaves the leader's log without records.
-func (c *cluster) offload(topic string) {
+func (c *pinCluster) offload(topic string) {
 	c.t.Helper()
 	c.awaitOffset(topic, kadm.NewClient(c.client()).ListLocalLogStartOffsets,
 		"tail", "tail-report", "upload", "follower", "damage-check", "trim")
 }
 
 // pinned returns how many brokers have text in their disk caches.
-func (c *cluster) pinned(text string) (brokers int) {
+func (c *pinCluster) pinned(text string) (brokers int) {
 	c.t.Helper()
 	for id := 1; id <= 2; id++ {
 		paths, err := filepath.Glob(filepath.Join(c.LogDir(id), broker.CacheDir, "*"))
@@ -146,7 +143,7 @@ func (c *cluster) pinned(text string) (brokers int) {
 }
 
 // awaitPinned runs the job that pins until both brokers have one value, and none has another.
-func (c *cluster) awaitPinned(has, lacks string) {
+func (c *pinCluster) awaitPinned(has, lacks string) {
 	c.t.Helper()
 	c.retry(func() error {
 		c.RunJobs(c.t, "pin")
@@ -158,7 +155,7 @@ func (c *cluster) awaitPinned(has, lacks string) {
 }
 
 // wantState reads the committed records of a topic from a place on, up to the key "last".
-func (c *cluster) wantState(topic string, from kgo.Offset, want map[string]string) {
+func (c *pinCluster) wantState(topic string, from kgo.Offset, want map[string]string) {
 	c.t.Helper()
 	ctx, cancel := context.WithTimeout(c.t.Context(), 30*time.Second)
 	defer cancel()
@@ -184,7 +181,7 @@ func TestASmallCompactedTopicIsReadWithoutTheBucket(t *testing.T) {
 	testenv.All(t)
 	t.Parallel()
 	const topic = "configs"
-	c := startCluster(t)
+	c := startPinCluster(t)
 	c.create(topic)
 
 	c.transact(topic, kgo.TryCommit, "a=first", "b=deleted-value", "c=kept-value")
@@ -228,7 +225,7 @@ func TestASmallCompactedTopicIsReadWithoutTheBucket(t *testing.T) {
 func TestErasureAndDeletionRemoveOnlyTheirTopicsFiles(t *testing.T) {
 	testenv.CI(t)
 	t.Parallel()
-	c := startCluster(t)
+	c := startPinCluster(t)
 	people := c.create("people")
 	c.create("other")
 	c.transact("people", kgo.TryCommit, "ada=erased-value", "bob=kept-value")

@@ -1,4 +1,4 @@
-package rest_test
+package scenario
 
 import (
 	"errors"
@@ -16,8 +16,8 @@ import (
 func TestValidationAcrossBrokersAndPostgresOutage(t *testing.T) {
 	t.Parallel()
 	postgres := testpg.Server(t)
-	cluster := settings{"varve.metadata.url": postgres.URL(), "varve.bucket.url": "file://" + t.TempDir()}
-	leader, other := start(t, cluster), start(t, cluster, settings{"node.id": "2"})
+	cluster := registrySettings{"varve.metadata.url": postgres.URL(), "varve.bucket.url": "file://" + t.TempDir()}
+	leader, other := startRegistry(t, cluster), startRegistry(t, cluster, registrySettings{"node.id": "2"})
 	kafka, err := kgo.NewClient(kgo.SeedBrokers(leader.broker.Addr), kgo.DisableIdempotentWrite(),
 		kgo.RecordRetries(1), kgo.MetadataMinAge(10*time.Millisecond))
 	check(t, err)
@@ -44,7 +44,7 @@ func TestValidationAcrossBrokersAndPostgresOutage(t *testing.T) {
 	}
 
 	want(1, kerr.InvalidRecord)
-	other.want("POST /subjects/orders-value/versions "+first, 200, `"id":1`)
+	other.want("POST /subjects/orders-value/versions "+firstSchema, 200, `"id":1`)
 	want(1, nil)
 
 	postgres.Stop()

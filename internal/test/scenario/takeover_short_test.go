@@ -1,4 +1,4 @@
-package takeover_test
+package scenario
 
 import (
 	"testing"
@@ -11,7 +11,7 @@ import (
 
 func TestADeadLeaderWithoutFollowersIsNoticedBeforeItsSessionEnds(t *testing.T) {
 	testenv.CI(t)
-	c := start(t, testcluster.Brokers(2), testcluster.Proxies(),
+	c := startTakeoverCluster(t, testcluster.Brokers(2), testcluster.Proxies(),
 		testcluster.Set("broker.session.timeout.ms", "3600000"))
 	c.create("events", 2, 1, "varve.replication.path=bucket")
 	c.produce(c.client(), "events", "a", "b")
@@ -27,7 +27,7 @@ func TestADeadLeaderWithoutFollowersIsNoticedBeforeItsSessionEnds(t *testing.T) 
 
 func TestRemovedRecordsOutlastAStopAndTheDisk(t *testing.T) {
 	testenv.CI(t)
-	c := start(t, testcluster.Set("log.retention.check.interval.ms", "100"))
+	c := startTakeoverCluster(t, testcluster.Set("log.retention.check.interval.ms", "100"))
 	c.create("events", 1, 1, "varve.replication.path=bucket") // so the tail has all that is acknowledged
 	client := c.client()
 	c.produce(client, "events", "a", "b", "c")

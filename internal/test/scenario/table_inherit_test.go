@@ -1,4 +1,4 @@
-package rewrite_test
+package scenario
 
 import (
 	"fmt"
@@ -19,10 +19,11 @@ import (
 	"varve/internal/test/testwait"
 )
 
-// startLatest returns a cluster whose topic has a latest-value table, and is compacted on the disk at each request.
-func startLatest(t *testing.T) *cluster {
+// startLatestTable returns a cluster whose topic has a latest-value table, and is compacted on the disk at each
+// request.
+func startLatestTable(t *testing.T) *tableCluster {
 	testenv.CI(t)
-	c := start(t, false)
+	c := startTableCluster(t, false)
 	c.set("cleanup.policy=compact", "remote.storage.enable=false", "segment.ms=1", "min.cleanable.dirty.ratio=0",
 		"delete.retention.ms=0", config.TableLatest+"=true")
 	c.Latest = true
@@ -31,7 +32,7 @@ func startLatest(t *testing.T) *cluster {
 }
 
 // remove writes tombstones.
-func (c *cluster) remove(partition int32, keys ...string) {
+func (c *tableCluster) remove(partition int32, keys ...string) {
 	var records []*kgo.Record
 	for _, key := range keys {
 		records = append(records, &kgo.Record{Partition: partition, Key: []byte(key)})
@@ -40,13 +41,13 @@ func (c *cluster) remove(partition int32, keys ...string) {
 }
 
 // compactLog writes the key "last" to a partition, compacts it, and returns how many tombstones are left.
-func (c *cluster) compactLog(partition int32) (tombstones int) {
+func (c *tableCluster) compactLog(partition int32) (tombstones int) {
 	last := &kgo.Record{Partition: partition, Key: []byte("last"), Value: []byte("last")}
 	c.check(c.client.ProduceSync(c.t.Context(), last).FirstErr())
 	c.run("compaction")
 
 	consumer, err := kgo.NewClient(kgo.SeedBrokers(c.broker.Addr),
-		kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{topic: {partition: kgo.NewOffset().AtStart()}}))
+		kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{tableTopic: {partition: kgo.NewOffset().AtStart()}}))
 	c.check(err)
 	defer consumer.Close()
 	for offset := int64(-1); offset < last.Offset; {
@@ -62,11 +63,11 @@ func (c *cluster) compactLog(partition int32) (tombstones int) {
 	return tombstones
 }
 
-func (c *cluster) expireTombstones(partition int32) {
+func (c *tableCluster) expireTombstones(partition int32) {
 	testwait.Until(c.t, time.Minute, "compaction", func() bool { return c.compactLog(partition) == 0 })
 }
 
-func (c *cluster) wantKeys(want string) {
+func (c *tableCluster) wantKeys(want string) {
 	c.t.Helper()
 	c.Update(c.t, c.broker.Jobs)
 	var keys []string
@@ -79,23 +80,23 @@ func (c *cluster) wantKeys(want string) {
 	}
 }
 
-func (c *cluster) latest() table.Table {
+func (c *tableCluster) latest() table.Table {
 	t, err := c.Store.Get(c.t.Context(), c.Ref())
 	c.check(err)
 	return t
 }
 
-func (c *cluster) awaitRebuild(of table.Table) {
+func (c *tableCluster) awaitRebuild(of table.Table) {
 	c.t.Helper()
 	c.work(func() bool { return c.latest().ID != of.ID })
 }
 
-// moved returns a table in which only expired tombstones of partition 1 hide two values of partition 0. Its first
-// file has the values, and its second the tombstones.
-func moved(t *testing.T) *cluster {
-	c := startLatest(t)
-	c.add(0, "deleted", "kept", secret)
-	c.remove(1, "deleted", secret)
+// startMovedTable returns a table in which only expired tombstones of partition 1 hide two values of partition 0.
+// Its first file has the values, and its second the tombstones.
+func startMovedTable(t *testing.T) *tableCluster {
+	c := startLatestTable(t)
+	c.add(0, "deleted", "kept", erasedText)
+	c.remove(1, "deleted", erasedText)
 	c.wantKeys("kept")
 	c.expireTombstones(1)
 	c.wantKeys("kept last")
@@ -103,7 +104,7 @@ func moved(t *testing.T) *cluster {
 }
 
 func TestCompactionKeepsTombstonesForTheTable(t *testing.T) {
-	c := startLatest(t)
+	c := startLatestTable(t)
 	c.add(0, "deleted", "kept")
 	c.remove(0, "deleted")
 	for range 10 {
@@ -116,7 +117,7 @@ func TestCompactionKeepsTombstonesForTheTable(t *testing.T) {
 }
 
 func TestARebuildBringsNoDeletedKeyBack(t *testing.T) {
-	c := moved(t)
+	c := startMovedTable(t)
 	before := c.latest()
 	c.varve("table rebuild orders --no-confirm --latest")
 	c.awaitRebuild(before)
@@ -132,21 +133,21 @@ func TestARebuildBringsNoDeletedKeyBack(t *testing.T) {
 }
 
 func TestARepairBringsNoDeletedKeyBack(t *testing.T) {
-	for name, discard := range map[string]func(*cluster){
-		"lost file": func(c *cluster) {
+	for name, discard := range map[string]func(*tableCluster){
+		"lost file": func(c *tableCluster) {
 			c.check(c.Bucket.Delete(c.t.Context(), c.files(table.Live)[:1]))
 			c.run("table-check")
 		},
-		"restore": func(c *cluster) {
+		"restore": func(c *tableCluster) {
 			c.check(c.store.ReconcileTable(c.t.Context(), c.latest(), c.files(table.Live)[:1]))
 		},
-		"unclean election": func(c *cluster) {
+		"unclean election": func(c *tableCluster) {
 			c.check(c.Store.Discard(c.t.Context(), c.latest(), table.Discard{SetAside: true, Grace: time.Hour,
 				Ranges: []table.Range{{Partition: 1, Start: 2, End: math.MaxInt64}}}))
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			c := moved(t)
+			c := startMovedTable(t)
 			discard(c)
 			if !c.latest().Building {
 				t.Fatal("the table is not converted again")
@@ -160,11 +161,11 @@ func TestARepairBringsNoDeletedKeyBack(t *testing.T) {
 func TestOnlyMarkedFilesPassTombstonesOn(t *testing.T) {
 	for retired, deleted := range map[string][]string{"retired": nil, "NULL": {"deleted"}} {
 		t.Run(retired, func(t *testing.T) {
-			c := moved(t)
+			c := startMovedTable(t)
 			c.check(c.Store.Discard(t.Context(), c.latest(), table.Discard{SetAside: true, Grace: time.Hour,
 				Ranges: []table.Range{{Partition: 1, Start: 1, End: math.MaxInt64}}}))
 			c.sql.Exec(t, `UPDATE iceberg_object SET retired = `+retired+` WHERE state = 5 AND retired <> 0`)
-			want := append([]string{"kept", "last", secret}, deleted...)
+			want := append([]string{"kept", "last", erasedText}, deleted...)
 			slices.Sort(want)
 			c.wantKeys(strings.Join(want, " "))
 		})
@@ -172,14 +173,14 @@ func TestOnlyMarkedFilesPassTombstonesOn(t *testing.T) {
 }
 
 func TestErasureCoversTheFilesOfARepair(t *testing.T) {
-	c := moved(t)
+	c := startMovedTable(t)
 	c.check(c.Store.Discard(t.Context(), c.latest(), table.Discard{Keys: c.files(table.Live)[:1]}))
 	c.finish(c.ask(false))
 	c.wantKeys("kept last")
 }
 
 func TestARepairSaysThatTombstonesAreLost(t *testing.T) {
-	c := moved(t)
+	c := startMovedTable(t)
 	files := c.files(table.Live)
 	c.check(c.Store.Discard(t.Context(), c.latest(), table.Discard{Keys: files[2:]}))
 	c.check(c.Bucket.Delete(t.Context(), files[1:2])) // after it was set aside
@@ -201,7 +202,7 @@ func TestARepairSaysThatTombstonesAreLost(t *testing.T) {
 }
 
 func TestObsoleteTombstonesGo(t *testing.T) {
-	c := startLatest(t)
+	c := startLatestTable(t)
 	var keys []string
 	for i := range 1500 {
 		keys = append(keys, fmt.Sprint(i))

@@ -1,4 +1,4 @@
-package rest_test
+package scenario
 
 import (
 	"errors"
@@ -16,8 +16,8 @@ import (
 
 func TestBrokersShareSchemasAndNameTheirPorts(t *testing.T) {
 	t.Parallel()
-	cluster := settings{"varve.metadata.url": testpg.URL(t), "varve.bucket.url": "file://" + t.TempDir()}
-	closed := start(t, cluster, settings{"varve.registry.listen": ""})
+	cluster := registrySettings{"varve.metadata.url": testpg.URL(t), "varve.bucket.url": "file://" + t.TempDir()}
+	closed := startRegistry(t, cluster, registrySettings{"varve.registry.listen": ""})
 	kafka, err := kgo.NewClient(kgo.SeedBrokers(closed.broker.Addr))
 	check(t, err)
 	defer kafka.Close()
@@ -25,10 +25,11 @@ func TestBrokersShareSchemasAndNameTheirPorts(t *testing.T) {
 		t.Errorf("without a port: %q, %v", url, err)
 	}
 
-	a, b := start(t, cluster, settings{"node.id": "2"}), start(t, cluster, settings{"node.id": "3"})
-	a.want("POST /subjects/a/versions "+first, 200, `"id":1`)
+	a := startRegistry(t, cluster, registrySettings{"node.id": "2"})
+	b := startRegistry(t, cluster, registrySettings{"node.id": "3"})
+	a.want("POST /subjects/a/versions "+firstSchema, 200, `"id":1`)
 	b.want("GET /schemas/ids/1", 200, "Order")
-	b.want("POST /subjects/a/versions "+second, 200, `"version":2`)
+	b.want("POST /subjects/a/versions "+secondSchema, 200, `"version":2`)
 	a.want("GET /subjects/a/versions/2", 200, "note")
 
 	check(t, testwait.Retry(time.Minute, 10*time.Millisecond, func() error {
@@ -45,9 +46,10 @@ func TestPortInUse(t *testing.T) {
 	taken, err := net.Listen("tcp", "127.0.0.1:0")
 	check(t, err)
 	defer taken.Close()
-	set := settings{"varve.registry.listen": taken.Addr().String()}
-	if _, err := tryStart(t, set); err == nil || !strings.Contains(err.Error(), "varve.registry.listen") {
+	set := registrySettings{"varve.registry.listen": taken.Addr().String()}
+	if _, err := tryStartRegistry(t, set); err == nil || !strings.Contains(err.Error(), "varve.registry.listen") {
 		t.Errorf("the start ends with %v", err)
 	}
-	start(t, set, settings{"varve.registry.port.fallback.enable": "true"}).want("GET /subjects", 200, "[]")
+	startRegistry(t, set, registrySettings{"varve.registry.port.fallback.enable": "true"}).
+		want("GET /subjects", 200, "[]")
 }

@@ -1,4 +1,4 @@
-package takeover_test
+package scenario
 
 import (
 	"context"
@@ -27,7 +27,7 @@ import (
 
 // load produces with acks=all and acks=1, and returns once both are acknowledged. Its result ends the load,
 // and returns the acknowledged values.
-func (c cluster) load(topic string) (end func() map[string]bool) {
+func (c takeoverCluster) load(topic string) (end func() map[string]bool) {
 	ctx, cancel := context.WithCancel(c.ctx)
 	var mu sync.Mutex
 	var began, running sync.WaitGroup
@@ -63,7 +63,7 @@ func (c cluster) load(topic string) (end func() map[string]bool) {
 	}
 }
 
-func (c cluster) expectAll(topic string, acked map[string]bool) {
+func (c takeoverCluster) expectAll(topic string, acked map[string]bool) {
 	c.t.Helper()
 	total := len(acked)
 	for reader := c.reader(topic); len(acked) > 0 && c.ctx.Err() == nil; {
@@ -80,7 +80,7 @@ func TestAllBrokersStopUnderLoadAndLoseTheirDisks(t *testing.T) {
 	for name, ids := range map[string]testcluster.ClusterOption{"same ids": testcluster.Options(),
 		"new ids": testcluster.AutoIDs()} {
 		t.Run(name, func(t *testing.T) {
-			c := start(t, testcluster.Brokers(3), ids)
+			c := startTakeoverCluster(t, testcluster.Brokers(3), ids)
 			c.create("events", 12, 3, "min.insync.replicas=2")
 			end := c.load("events")
 			c.StopAll(t)
@@ -97,7 +97,7 @@ func TestAllBrokersStopUnderLoadAndLoseTheirDisks(t *testing.T) {
 // Nothing waits for replicas here, as with /readyz.
 func TestRollingReplacementAsFastAsBrokersStart(t *testing.T) {
 	testenv.All(t)
-	c := start(t, testcluster.Brokers(3), testcluster.AutoIDs())
+	c := startTakeoverCluster(t, testcluster.Brokers(3), testcluster.AutoIDs())
 	c.create("events", 6, 3)
 	end := c.load("events")
 	for id := 1; id <= 3; id++ {
@@ -115,12 +115,12 @@ func TestOpenTransactionsGoOnAfterATakeover(t *testing.T) {
 	for name, option := range map[string]testcluster.ClusterOption{"tails": testcluster.Options(),
 		"no tails": testcluster.Disable("varve.tail.interval.ms", "a stop must not depend on periodic shipping")} {
 		t.Run(name, func(t *testing.T) {
-			c := start(t, option)
+			c := startTakeoverCluster(t, option)
 			c.create("events", 1, 1)
 			c.produce(c.client(), "events", "first")
 			producers := map[string]*kgo.Client{}
 			for _, id := range []string{"commit", "abort", "commit-v1", "abort-v1"} {
-				options := []kgo.Opt{kgo.TransactionalID(id), kgo.TransactionTimeout(2 * patience)}
+				options := []kgo.Opt{kgo.TransactionalID(id), kgo.TransactionTimeout(2 * takeoverTimeout)}
 				if strings.HasSuffix(id, "v1") { // one epoch for all transactions
 					options = append(options, kgo.MaxVersions(kversion.V3_5_0()))
 				}
@@ -148,21 +148,21 @@ func TestOpenTransactionsGoOnAfterATakeover(t *testing.T) {
 }
 
 func TestCompactedTopicsGroupsAndQueuesGoOnAfterATakeover(t *testing.T) {
-	c := start(t, testcluster.AutoIDs())
+	c := startTakeoverCluster(t, testcluster.AutoIDs())
 	c.takeOverStateAndGroups()
 	c.expect(c.reader("table"), "before", "after")
 }
 
 func TestACopyComesBackAfterATakeover(t *testing.T) {
 	testenv.CI(t)
-	c := start(t, testcluster.AutoIDs(), testcluster.FeatureLevel(feature.Takeover))
+	c := startTakeoverCluster(t, testcluster.AutoIDs(), testcluster.FeatureLevel(feature.Takeover))
 	c.takeOverStateAndGroups()
 	c.awaitLog(1, "a compacted log is whole again")
 	c.expect(c.reader("table"), "before", "after")
 }
 
 // takeOverStateAndGroups writes "before" and "after" to the compacted topic "table", with an empty disk in between.
-func (c cluster) takeOverStateAndGroups() {
+func (c takeoverCluster) takeOverStateAndGroups() {
 	c.create("table", 1, 1, "cleanup.policy=compact")
 	c.create("jobs", 1, 1)
 	c.check(testshare.Configure(c.ctx, c.client(), "workers", "share.auto.offset.reset=earliest"))
@@ -189,7 +189,7 @@ func (c cluster) takeOverStateAndGroups() {
 
 func TestAStopWaitsForTheBucket(t *testing.T) {
 	testenv.CI(t)
-	c := start(t)
+	c := startTakeoverCluster(t)
 	c.create("events", 1, 1)
 	c.BlockTails(t)
 	c.produce(c.client(), "events", "late")
@@ -207,7 +207,7 @@ func TestAStopWaitsForTheBucket(t *testing.T) {
 
 func TestAStopNamesWhatIsOnlyOnItsDisk(t *testing.T) {
 	testenv.CI(t)
-	c := start(t, testcluster.Set("varve.shutdown.timeout.ms", "10000"))
+	c := startTakeoverCluster(t, testcluster.Set("varve.shutdown.timeout.ms", "10000"))
 	c.create("events", 1, 1)
 	c.create("scratch", 1, 1, "remote.storage.enable=false")
 	c.BlockTails(t)
@@ -222,7 +222,7 @@ func TestAStopNamesWhatIsOnlyOnItsDisk(t *testing.T) {
 }
 
 func TestATakeoverGivesNoRecordUp(t *testing.T) {
-	c := start(t)
+	c := startTakeoverCluster(t)
 	c.create("events", 1, 1)
 	c.produce(c.client(), "events", "a", "b")
 	c.StopAll(t)
@@ -240,7 +240,7 @@ func TestATakeoverGivesNoRecordUp(t *testing.T) {
 
 func TestABrokerThatReturnsLateRemovesWhatWasTakenOver(t *testing.T) {
 	testenv.CI(t)
-	c := start(t, testcluster.Set("varve.takeover.after.ms", "0"))
+	c := startTakeoverCluster(t, testcluster.Set("varve.takeover.after.ms", "0"))
 	c.create("events", 1, 1)
 	c.produce(c.client(), "events", "a")
 	c.Add(t)
@@ -255,7 +255,7 @@ func TestABrokerThatReturnsLateRemovesWhatWasTakenOver(t *testing.T) {
 }
 
 func TestAStopDuringTheStartDoesNotVouchForTheDisk(t *testing.T) {
-	c := start(t)
+	c := startTakeoverCluster(t)
 	c.create("events", 1, 1)
 	c.produce(c.client(), "events", "a")
 	c.StopAll(t)
@@ -277,9 +277,9 @@ func TestAStopDuringTheStartDoesNotVouchForTheDisk(t *testing.T) {
 func TestNothingIsHandedToABrokerThatHasJustDied(t *testing.T) {
 	testenv.All(t)
 	t.Parallel()
-	ctx, cancel := context.WithTimeout(t.Context(), 5*patience) // also for building the binary
+	ctx, cancel := context.WithTimeout(t.Context(), 5*takeoverTimeout) // also for building the binary
 	defer cancel()
-	c := cluster{testcluster.New(t, testcluster.Brokers(2)), t, ctx}
+	c := takeoverCluster{testcluster.New(t, testcluster.Brokers(2)), t, ctx}
 	c.create("events", 2, 2)
 	c.produce(c.client(), "events", "a", "b")
 	c.Broker(2).Pause(t)
@@ -293,7 +293,8 @@ func TestNothingIsHandedToABrokerThatHasJustDied(t *testing.T) {
 
 func TestAFollowerThatLacksRecordsOfAcksOneDoesNotLeadNext(t *testing.T) {
 	testenv.CI(t)
-	c := start(t, testcluster.Brokers(2), testcluster.Proxies(), testcluster.Set("varve.takeover.after.ms", "0"))
+	c := startTakeoverCluster(t, testcluster.Brokers(2), testcluster.Proxies(),
+		testcluster.Set("varve.takeover.after.ms", "0"))
 	c.create("events", 1, 2)
 	c.produce(c.client(), "events", "replicated")
 	leader := testpg.Count(t, c.DatabaseURL(), `SELECT leader FROM partition JOIN topic USING (topic_id)

@@ -1,4 +1,4 @@
-package rest_test
+package scenario
 
 import (
 	"crypto/tls"
@@ -27,15 +27,15 @@ import (
 	"varve/internal/test/testpg"
 )
 
-// secured is a broker with the users of varve dev --secure.
-type secured struct {
-	client
+// securedRegistry is a broker with the users of varve dev --secure.
+type securedRegistry struct {
+	registryClient
 	files    *dev.DevSecurity
 	kafka    *kgo.Client // as admin
 	postgres *testcluster.Proxy
 }
 
-func startSecured(t *testing.T, more ...settings) secured {
+func startSecuredRegistry(t *testing.T, more ...registrySettings) securedRegistry {
 	t.Helper()
 	files, err := dev.NewDevSecurity(t.TempDir(), "127.0.0.1:0")
 	check(t, err)
@@ -44,7 +44,7 @@ func startSecured(t *testing.T, more ...settings) secured {
 	check(t, files.Enrol(t.Context(), database.String(), slog.New(slog.DiscardHandler)))
 	link := testcluster.StartProxy(t, database.Host)
 	database.Host = link.Addr()
-	c := start(t, append([]settings{files.Settings(),
+	c := startRegistry(t, append([]registrySettings{files.Settings(),
 		{"listeners": "SASL_SSL://127.0.0.1:0", "varve.metadata.url": database.String()}}, more...)...)
 
 	authority, err := os.ReadFile(files.Authority())
@@ -56,22 +56,24 @@ func startSecured(t *testing.T, more ...settings) secured {
 	kafka, err := kgo.NewClient(append(options, kgo.SeedBrokers(c.broker.Addr))...)
 	check(t, err)
 	t.Cleanup(kafka.Close)
-	return secured{c, files, kafka, link}
+	return securedRegistry{c, files, kafka, link}
 }
 
-func (c client) login(user, password string) client {
+func (c registryClient) login(user, password string) registryClient {
 	return c.with("Authorization", "Basic "+base64.StdEncoding.EncodeToString([]byte(user+":"+password)))
 }
 
-func (s secured) as(user string) client { return s.login(user, s.files.Passwords[user]) }
+func (s securedRegistry) as(user string) registryClient {
+	return s.login(user, s.files.Passwords[user])
+}
 
 func TestPasswordsAndAudit(t *testing.T) {
 	t.Parallel()
 	path := filepath.Join(t.TempDir(), "audit.log")
-	s := startSecured(t, settings{"varve.audit.log": path})
+	s := startSecuredRegistry(t, registrySettings{"varve.audit.log": path})
 	s.want("GET /subjects", 401, `"error_code":401`)
-	s.as("alice").want("POST /subjects/alice.a-value/versions "+first, 200, "")
-	s.as("alice").want("POST /subjects/bob-value/versions "+first, 403, "40301")
+	s.as("alice").want("POST /subjects/alice.a-value/versions "+firstSchema, 200, "")
+	s.as("alice").want("POST /subjects/bob-value/versions "+firstSchema, 403, "40301")
 	s.login("alice", "mistyped").want("GET /subjects", 401, "")
 	s.login("mistyped", "alice").want("GET /subjects", 401, "")
 	s.with("Authorization", "Bearer mistyped").want("GET /subjects", 401, "")
@@ -103,12 +105,14 @@ func TestPasswordsAndAudit(t *testing.T) {
 func TestPermissions(t *testing.T) {
 	t.Parallel()
 	provider := testoauth.Start(t)
-	s := startSecured(t, provider.Settings())
-	as := func(user string) client { return s.with("Authorization", "Bearer "+provider.Token(user, "varve")) }
+	s := startSecuredRegistry(t, provider.Settings())
+	as := func(user string) registryClient {
+		return s.with("Authorization", "Bearer "+provider.Token(user, "varve"))
+	}
 	s.with("Authorization", "Bearer "+provider.Token("admin", "other")).want("GET /subjects", 401, "")
-	guid := entry(t, as("admin").want("POST /subjects/t-value/versions "+first, 200, "")).GUID
+	guid := registryEntry(t, as("admin").want("POST /subjects/t-value/versions "+firstSchema, 200, "")).GUID
 
-	users := map[string]client{"none": as("none")}
+	users := map[string]registryClient{"none": as("none")}
 	for user, acl := range map[string]*kadm.ACLBuilder{
 		"read":    kadm.NewACLs().Topics("t").Operations(kadm.OpRead),
 		"write":   kadm.NewACLs().Topics("t").Operations(kadm.OpWrite),
@@ -134,9 +138,9 @@ func TestPermissions(t *testing.T) {
 		{"read write", "GET /subjects/t-value/versions/1"},
 		{"read write", "GET /subjects/t-value/versions/1/schema"},
 		{"read write", "GET /subjects/t-value/versions/1/referencedby"},
-		{"read write", "POST /subjects/t-value " + first},
-		{"read write", "POST /compatibility/subjects/t-value/versions " + first},
-		{"write", "POST /subjects/t-key/versions " + first},
+		{"read write", "POST /subjects/t-value " + firstSchema},
+		{"read write", "POST /compatibility/subjects/t-value/versions " + firstSchema},
+		{"write", "POST /subjects/t-key/versions " + firstSchema},
 		{"config", `PUT /config/t-value {"compatibility":"FULL"}`},
 		{"config", "DELETE /config/t-value"},
 		{"config cluster", `PUT /mode/t-value {"mode":"READWRITE"}`},
@@ -175,7 +179,7 @@ func TestPermissions(t *testing.T) {
 
 func TestClientCertificates(t *testing.T) {
 	t.Parallel()
-	s := startSecured(t, settings{"listeners": "PLAINTEXT://127.0.0.1:0,SSL://127.0.0.1:0",
+	s := startSecuredRegistry(t, registrySettings{"listeners": "PLAINTEXT://127.0.0.1:0,SSL://127.0.0.1:0",
 		"ssl.client.auth": "required", "ssl.principal.mapping.rules": "RULE:^CN=([^,]*).*$/$1/"})
 	s.want("GET /subjects", 0, "")
 
@@ -185,34 +189,34 @@ func TestClientCertificates(t *testing.T) {
 	check(t, err)
 	s.transport = &http.Transport{TLSClientConfig: &tls.Config{RootCAs: s.transport.TLSClientConfig.RootCAs,
 		Certificates: []tls.Certificate{pair}}}
-	s.want("POST /subjects/alice.a-value/versions "+first, 200, "")
-	s.want("POST /subjects/bob-value/versions "+first, 403, "User:alice")
+	s.want("POST /subjects/alice.a-value/versions "+firstSchema, 200, "")
+	s.want("POST /subjects/bob-value/versions "+firstSchema, 403, "User:alice")
 }
 
 func TestReadsAndLoginsOutlastPostgres(t *testing.T) {
 	testenv.CI(t)
 	t.Parallel()
-	s := startSecured(t)
+	s := startSecuredRegistry(t)
 	const register = "POST /subjects/alice.a-value/versions "
-	s.as("admin").want(register+first, 200, "")
+	s.as("admin").want(register+firstSchema, 200, "")
 
 	s.postgres.Cut(testcluster.Refused)
 	alice := s.as("alice")
 	alice.want("GET /schemas/ids/1", 200, "Order")
 	alice.want("GET /subjects/alice.a-value/versions/latest", 200, "Order")
-	alice.want(register+first, 200, `"id":1`)
+	alice.want(register+firstSchema, 200, `"id":1`)
 	alice.want("GET /schemas/ids/2", 503, "")
-	if status, text, _ := alice.send(register + second); status < 500 {
+	if status, text, _ := alice.send(register + secondSchema); status < 500 {
 		t.Errorf("a new schema gets %d %s", status, text)
 	}
 	s.postgres.Heal()
-	alice.await(register+second, 200)
+	alice.await(register+secondSchema, 200)
 }
 
 func TestRenewedCertificate(t *testing.T) {
 	testenv.CI(t)
 	t.Parallel()
-	s := startSecured(t)
+	s := startSecuredRegistry(t)
 	s.transport.TLSClientConfig.ServerName = "renewed.test"
 	s.want("GET /", 0, "certificate")
 	_, err := certs.MakeCertificate(filepath.Dir(s.files.Authority()), "127.0.0.1",

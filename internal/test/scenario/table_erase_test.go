@@ -1,4 +1,4 @@
-package rewrite_test
+package scenario
 
 import (
 	"fmt"
@@ -27,20 +27,20 @@ import (
 	"varve/tiering/buckettest"
 )
 
-// secret is the key that is erased. It is the greatest, and short, so bounds have all of it.
-const secret = "zelda-z"
+// erasedText is the key that is erased. It is the greatest, and short, so bounds have all of it.
+const erasedText = "zelda-z"
 
 // ask begins an erasure, and sets its ends.
-func (c *cluster) ask(dryRun bool) uuid.UUID {
+func (c *tableCluster) ask(dryRun bool) uuid.UUID {
 	id, _, err := c.store.AskErasure(c.t.Context(),
-		postgres.ErasureRequest{Topic: c.Topic, Keys: [][]byte{[]byte(secret)}, DryRun: dryRun})
+		postgres.ErasureRequest{Topic: c.Topic, Keys: [][]byte{[]byte(erasedText)}, DryRun: dryRun})
 	c.check(err)
 	c.run("erase-poll")
 	return id
 }
 
 // await runs the eraser and other jobs until the erasure waits for what. Empty: until it ends.
-func (c *cluster) await(id uuid.UUID, what string, others ...func()) (receipt *erase.Receipt) {
+func (c *tableCluster) await(id uuid.UUID, what string, others ...func()) (receipt *erase.Receipt) {
 	c.t.Helper()
 	service := admin.Service{Store: c.store, Config: c.settings}
 	c.check(testwait.Retry(30*time.Second, time.Millisecond, func() error {
@@ -49,7 +49,7 @@ func (c *cluster) await(id uuid.UUID, what string, others ...func()) (receipt *e
 		}
 		c.run("erase-poll", "erase")
 		status, err := service.ErasureStatus(c.t.Context(), admin.Superuser{},
-			erase.StatusRequest{Ref: erase.Ref{Topic: topic, ID: id.String()}}, nil)
+			erase.StatusRequest{Ref: erase.Ref{Topic: tableTopic, ID: id.String()}}, nil)
 		c.check(err)
 		receipt = status.Receipt
 		if (what == "") != (receipt.DoneAt != nil) || !strings.Contains(fmt.Sprint(status.WaitingFor), what) {
@@ -61,10 +61,10 @@ func (c *cluster) await(id uuid.UUID, what string, others ...func()) (receipt *e
 }
 
 // finish ends an erasure, after which nothing in the bucket may have the key.
-func (c *cluster) finish(id uuid.UUID) *erase.Receipt {
+func (c *tableCluster) finish(id uuid.UUID) *erase.Receipt {
 	c.t.Helper()
 	r := c.await(id, "")
-	if left := c.holders(secret); !r.Complete || left != nil {
+	if left := c.holders(erasedText); !r.Complete || left != nil {
 		c.t.Fatalf("the key is in %q, and the receipt is %+v", left, r)
 	}
 	return r
@@ -73,27 +73,27 @@ func (c *cluster) finish(id uuid.UUID) *erase.Receipt {
 // TestEraseReachesEveryObject has the key in live, staged, retired and unnamed files, and in those of a dropped table
 // and of a rebuilt one, some of which are only versions by now.
 func TestEraseReachesEveryObject(t *testing.T) {
-	c := start(t, true)
-	c.add(0, secret, "a")
+	c := startTableCluster(t, true)
+	c.add(0, erasedText, "a")
 	c.enable(false)
 	c.run("table-sweep")
 	c.enable(true)
-	c.add(0, secret, "b")
+	c.add(0, erasedText, "b")
 	c.check(c.Store.Reset(t.Context(), c.table(), time.Hour))
-	c.add(1, "c", secret)
+	c.add(1, "c", erasedText)
 	c.put(table.TopicPrefix(c.Topic)+uuid.NewString()+"/data/unnamed.parquet", c.get(c.files(table.Live)[0]))
 	c.deleteRecords(1)
 	c.run("table-retention")
-	c.produce(1, secret)
+	c.produce(1, erasedText)
 	c.run("table-fresh")
 
-	before := c.holders(secret)
+	before := c.holders(erasedText)
 	if !slices.ContainsFunc(before, table.IsMetadata) {
 		t.Fatalf("no manifest has the key: %q", before)
 	}
 	dry := c.await(c.ask(true), "")
 	if dry.Table != "topics.orders" || !strings.Contains(fmt.Sprint(dry.Places), c.files(table.Staged)[0]) ||
-		!slices.Equal(c.holders(secret), before) {
+		!slices.Equal(c.holders(erasedText), before) {
 		t.Fatalf("the dry run says %+v", dry)
 	}
 
@@ -105,11 +105,11 @@ func TestEraseReachesEveryObject(t *testing.T) {
 func TestEraseInUnusualTables(t *testing.T) {
 	testenv.All(t)
 	t.Parallel()
-	for name, change := range map[string]func(*cluster){
-		"missing file": func(c *cluster) { c.check(c.Bucket.Delete(c.t.Context(), c.files(table.Live))) },
-		"damaged file": func(c *cluster) { c.put(c.files(table.Live)[0], []byte(secret)) },
-		"dropped":      func(c *cluster) { c.enable(false) },
-		"forgotten by Postgres": func(c *cluster) {
+	for name, change := range map[string]func(*tableCluster){
+		"missing file": func(c *tableCluster) { c.check(c.Bucket.Delete(c.t.Context(), c.files(table.Live))) },
+		"damaged file": func(c *tableCluster) { c.put(c.files(table.Live)[0], []byte(erasedText)) },
+		"dropped":      func(c *tableCluster) { c.enable(false) },
+		"forgotten by Postgres": func(c *tableCluster) {
 			c.enable(false)
 			file := c.files(table.Doomed)[0]
 			c.sql.Exec(c.t, `DELETE FROM iceberg_object`)
@@ -117,7 +117,7 @@ func TestEraseInUnusualTables(t *testing.T) {
 				c.t.Errorf("the dry run says %+v", dry)
 			}
 		},
-		"dropped and archived": func(c *cluster) {
+		"dropped and archived": func(c *tableCluster) {
 			c.enable(false)
 			c.hook.Store(new(func(r *http.Request) *buckettest.Answer {
 				if r.Method == http.MethodGet && strings.HasSuffix(r.URL.Path, ".parquet") {
@@ -126,14 +126,14 @@ func TestEraseInUnusualTables(t *testing.T) {
 				return nil
 			}))
 		},
-		"deleted topic": func(c *cluster) {
-			_, err := kadm.NewClient(c.client).DeleteTopic(c.t.Context(), topic)
+		"deleted topic": func(c *tableCluster) {
+			_, err := kadm.NewClient(c.client).DeleteTopic(c.t.Context(), tableTopic)
 			c.check(err)
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			c := start(t, true)
-			c.add(0, secret, "a")
+			c := startTableCluster(t, true)
+			c.add(0, erasedText, "a")
 			change(c)
 			c.finish(c.ask(false))
 		})
@@ -142,8 +142,8 @@ func TestEraseInUnusualTables(t *testing.T) {
 
 func TestEraseKeepsOtherRowsOfSetAsideFiles(t *testing.T) {
 	testenv.CI(t)
-	c := start(t, true)
-	c.add(0, "bystander", secret)
+	c := startTableCluster(t, true)
+	c.add(0, "bystander", erasedText)
 	c.check(c.Store.Discard(t.Context(), c.table(),
 		table.Discard{Keys: c.files(table.Live), SetAside: true, Grace: time.Hour}))
 	c.finish(c.ask(false))
@@ -155,11 +155,11 @@ func TestEraseKeepsOtherRowsOfSetAsideFiles(t *testing.T) {
 // TestEraseEndsOnABusyTable, which is enabled after the request, and whose broker restarts. Later records stay.
 func TestEraseEndsOnABusyTable(t *testing.T) {
 	testenv.CI(t)
-	c := start(t, false)
-	c.produce(0, secret, "a")
+	c := startTableCluster(t, false)
+	c.produce(0, erasedText, "a")
 	id := c.ask(false)
 	c.enable(true)
-	c.add(0, secret)
+	c.add(0, erasedText)
 	c.run("erase")
 	c.broker.Stop(t)
 	c.broker.Start(t)
@@ -167,18 +167,19 @@ func TestEraseEndsOnABusyTable(t *testing.T) {
 	later := 1
 	r := c.await(id, "", func() {
 		for range 3 {
-			c.add(1, secret)
+			c.add(1, erasedText)
 			c.run("table-merge")
 			later++
 		}
 	})
-	if rows := c.rows(); !r.Complete || !strings.HasPrefix(rows, "0/1:a 0/2:") || strings.Count(rows, secret) != later {
+	if rows := c.rows(); !r.Complete || !strings.HasPrefix(rows, "0/1:a 0/2:") ||
+		strings.Count(rows, erasedText) != later {
 		t.Errorf("the table has %s, and the receipt is %+v", rows, r)
 	}
 }
 
 // hold starts a job, and returns when that uploads a data file. resume lets it go on, and waits for its end.
-func (c *cluster) hold(job string) (resume func()) {
+func (c *tableCluster) hold(job string) (resume func()) {
 	arrived, held := make(chan struct{}), make(chan struct{})
 	release := sync.OnceFunc(func() { close(held) })
 	c.t.Cleanup(release)
@@ -200,7 +201,7 @@ func (c *cluster) hold(job string) (resume func()) {
 }
 
 // tempFiles counts the broker's open temporary files. They have no names, so only Linux shows them.
-func (c *cluster) tempFiles() (n int) {
+func (c *tableCluster) tempFiles() (n int) {
 	links, _ := filepath.Glob("/proc/self/fd/*")
 	for _, link := range links {
 		path, _ := os.Readlink(link)
@@ -216,12 +217,12 @@ func TestEraseWaitsForWorkUnderWay(t *testing.T) {
 	t.Parallel()
 	for _, job := range []string{"table-fresh", "table-merge"} {
 		t.Run(job, func(t *testing.T) {
-			c := start(t, true)
+			c := startTableCluster(t, true)
 			c.add(0, "a")
 			for range 9 {
-				c.add(0, secret)
+				c.add(0, erasedText)
 			}
-			c.produce(0, secret)
+			c.produce(0, erasedText)
 			resume := c.hold(job)
 			if runtime.GOOS == "linux" && job == "table-merge" && c.tempFiles() == 0 {
 				t.Error("the merge has no temporary file")
@@ -242,12 +243,12 @@ func TestEraseWaitsForWorkUnderWay(t *testing.T) {
 // TestEraseFollowsRowsIntoAMergedFile: another committer replaces the file that the erasure is rewriting.
 func TestEraseFollowsRowsIntoAMergedFile(t *testing.T) {
 	testenv.CI(t)
-	c := start(t, true)
+	c := startTableCluster(t, true)
 	for range 9 {
 		c.add(0, "a", "a")
 	}
 	rows := c.rows()
-	c.add(1, "b", secret)
+	c.add(1, "b", erasedText)
 	id := c.ask(false)
 	resume := c.hold("erase")
 	if c.run("table-merge"); len(c.files(table.Live)) != 1 {
@@ -262,20 +263,21 @@ func TestEraseRemovesInferredNames(t *testing.T) {
 	testenv.All(t)
 	t.Parallel()
 	const common = `{"n":1,"list":[{"x":1}],"null":null,"empty":[],"none":{}}`
-	for name, value := range map[string]string{"none": common, "top": `{"` + secret + `":1}`,
-		"nested": `{"list":[{"` + secret + `":1}]}`, "dropped": `{"` + secret + `":1}`} {
+	for name, value := range map[string]string{"none": common, "top": `{"` + erasedText + `":1}`,
+		"nested": `{"list":[{"` + erasedText + `":1}]}`, "dropped": `{"` + erasedText + `":1}`} {
 		t.Run(name, func(t *testing.T) {
-			c := start(t, false)
+			c := startTableCluster(t, false)
 			_, err := kadm.NewClient(c.client).AlterTopicConfigs(t.Context(),
-				[]kadm.AlterConfig{{Name: config.TableInfer, Value: new("true")}}, topic)
+				[]kadm.AlterConfig{{Name: config.TableInfer, Value: new("true")}}, tableTopic)
 			c.check(err)
 			c.enable(true)
-			for _, r := range []*kgo.Record{kgo.KeyStringRecord(secret, value), kgo.KeyStringRecord("a", common)} {
+			for _, r := range []*kgo.Record{kgo.KeyStringRecord(erasedText, value), kgo.KeyStringRecord("a", common)} {
 				c.check(c.client.ProduceSync(t.Context(), r).FirstErr())
 				c.Update(t, c.broker.Jobs)
 			}
 			before := c.table()
-			if c.await(c.ask(true), ""); strings.Contains(fmt.Sprint(c.table().Schema), secret) == (name == "none") {
+			c.await(c.ask(true), "")
+			if strings.Contains(fmt.Sprint(c.table().Schema), erasedText) == (name == "none") {
 				t.Fatalf("after a dry run the columns are %v", c.table().Schema)
 			}
 
@@ -286,7 +288,7 @@ func TestEraseRemovesInferredNames(t *testing.T) {
 			for i, restored := range []table.Table{before, c.table()} {
 				covered, err := commit.ApplyTombstones(t.Context(), c.Bucket, &restored)
 				if c.check(err); covered != (i == 0 && name != "none") ||
-					strings.Contains(fmt.Sprint(restored.Schema), secret) {
+					strings.Contains(fmt.Sprint(restored.Schema), erasedText) {
 					t.Errorf("backup %d is restored with %v; covered: %t", i, restored.Schema, covered)
 				}
 			}
@@ -297,8 +299,8 @@ func TestEraseRemovesInferredNames(t *testing.T) {
 // TestEraseWaitsForALateUpload of a broker that was killed or paused, and fences that broker.
 func TestEraseWaitsForALateUpload(t *testing.T) {
 	testenv.CI(t)
-	c := start(t, true)
-	c.add(0, secret, "a")
+	c := startTableCluster(t, true)
+	c.add(0, erasedText, "a")
 	before, data := c.table(), c.get(c.files(table.Live)[0])
 	late := before.Prefix() + "data/late.parquet"
 	c.check(c.Store.Intend(t.Context(), before, time.Hour, late))
@@ -318,8 +320,8 @@ func TestEraseWaitsForALateUpload(t *testing.T) {
 // TestEraseWaitsForATableThatFails, although all brokers have reported. Locked versions then leave it incomplete.
 func TestEraseWaitsForATableThatFails(t *testing.T) {
 	testenv.CI(t)
-	c := start(t, true)
-	c.add(1, secret, "a")
+	c := startTableCluster(t, true)
+	c.add(1, erasedText, "a")
 	refuse := func(is func(*http.Request) bool) {
 		c.hook.Store(new(func(r *http.Request) *buckettest.Answer {
 			if is(r) {
@@ -352,8 +354,8 @@ func TestEraseWaitsForATableThatFails(t *testing.T) {
 
 func TestEraseWithoutATableWaitsForNone(t *testing.T) {
 	testenv.CI(t)
-	c := start(t, false)
-	c.produce(0, secret)
+	c := startTableCluster(t, false)
+	c.produce(0, erasedText)
 	if r := c.finish(c.ask(false)); r.Table != "" {
 		t.Errorf("the receipt is %+v", r)
 	}

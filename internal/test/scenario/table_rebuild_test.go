@@ -1,4 +1,4 @@
-package rewrite_test
+package scenario
 
 import (
 	"bytes"
@@ -21,23 +21,23 @@ import (
 	"varve/internal/test/testwait"
 )
 
-// startJSON returns a cluster whose topic is compacted, and has a table with inference.
-func startJSON(t *testing.T, more ...string) *cluster {
-	c := start(t, false)
+// startJSONTable returns a cluster whose topic is compacted, and has a table with inference.
+func startJSONTable(t *testing.T, more ...string) *tableCluster {
+	c := startTableCluster(t, false)
 	c.set(append(more, "cleanup.policy=compact", "segment.ms=1", "min.cleanable.dirty.ratio=0",
 		config.TableInfer+"=true")...)
 	c.enable(true)
 	return c
 }
 
-func (c *cluster) try(args ...string) (out string, status int) {
+func (c *tableCluster) try(args ...string) (out string, status int) {
 	var said bytes.Buffer
 	status = cli.Run(c.t.Context(), append(args, "--brokers", c.broker.Addr),
 		cli.Env{Stdin: &bytes.Buffer{}, Stdout: &said, Stderr: &said})
 	return said.String(), status
 }
 
-func (c *cluster) varve(command string) string {
+func (c *tableCluster) varve(command string) string {
 	c.t.Helper()
 	out, status := c.try(strings.Fields(command)...)
 	if status != 0 {
@@ -46,21 +46,21 @@ func (c *cluster) varve(command string) string {
 	return out
 }
 
-func (c *cluster) set(settings ...string) {
+func (c *tableCluster) set(settings ...string) {
 	c.t.Helper()
 	c.varve("topic alter-config orders --set " + strings.Join(settings, " --set "))
 }
 
-func (c *cluster) describe() *admin.TableInfo {
+func (c *tableCluster) describe() *admin.TableInfo {
 	service := admin.Service{Store: c.store, Config: c.settings}
 	info, err := service.DescribeTable(c.t.Context(), admin.Superuser{},
-		admin.TableRequest{Topic: topic, Latest: c.Latest}, nil)
+		admin.TableRequest{Topic: tableTopic, Latest: c.Latest}, nil)
 	c.check(err)
 	return info
 }
 
 // write produces n records with that many keys.
-func (c *cluster) write(n, keys int, value string) {
+func (c *tableCluster) write(n, keys int, value string) {
 	var records []*kgo.Record
 	for i := range n {
 		records = append(records, kgo.KeyStringRecord(fmt.Sprint(i%keys), value))
@@ -69,7 +69,7 @@ func (c *cluster) write(n, keys int, value string) {
 }
 
 // wantSum checks what an engine gets for count(price) and sum(price).
-func (c *cluster) wantSum(count int, sum float64) {
+func (c *tableCluster) wantSum(count int, sum float64) {
 	c.t.Helper()
 	for _, row := range c.Rows(c.t) {
 		if price, err := strconv.ParseFloat(fmt.Sprint(row["price"]), 64); err == nil {
@@ -82,7 +82,7 @@ func (c *cluster) wantSum(count int, sum float64) {
 }
 
 // work runs the jobs of tables until done, which it asks after each.
-func (c *cluster) work(done func() bool) {
+func (c *tableCluster) work(done func() bool) {
 	c.t.Helper()
 	for i := 0; !done(); i++ {
 		if c.run("table-" + []string{"commit", "fresh", "history", "rebuild"}[i%4]); i > 1000 {
@@ -91,12 +91,12 @@ func (c *cluster) work(done func() bool) {
 	}
 }
 
-// compacted returns a table with 1,000 prices of which the log has 20, and a row of secret.
-func compacted(t *testing.T) *cluster {
-	c := startJSON(t)
+// startCompactedTable returns a table with 1,000 prices of which the log has 20, and a row of erasedText.
+func startCompactedTable(t *testing.T) *tableCluster {
+	c := startJSONTable(t)
 	c.write(1000, 20, `{"price":1}`)
 	c.Update(t, c.broker.Jobs)
-	c.check(c.client.ProduceSync(t.Context(), kgo.KeyStringRecord(secret, `{"`+secret+`":1}`)).FirstErr())
+	c.check(c.client.ProduceSync(t.Context(), kgo.KeyStringRecord(erasedText, `{"`+erasedText+`":1}`)).FirstErr())
 	c.Update(t, c.broker.Jobs)
 	testwait.Until(t, time.Minute, "compaction", func() bool {
 		c.built.Compact(t)
@@ -106,8 +106,8 @@ func compacted(t *testing.T) *cluster {
 }
 
 // firstOffset returns that of the first record which a consumer gets.
-func (c *cluster) firstOffset() int64 {
-	consumer, err := kgo.NewClient(kgo.SeedBrokers(c.broker.Addr), kgo.ConsumeTopics(topic))
+func (c *tableCluster) firstOffset() int64 {
+	consumer, err := kgo.NewClient(kgo.SeedBrokers(c.broker.Addr), kgo.ConsumeTopics(tableTopic))
 	c.check(err)
 	defer consumer.Close()
 	fetches := consumer.PollRecords(c.t.Context(), 1)
@@ -117,14 +117,14 @@ func (c *cluster) firstOffset() int64 {
 
 func TestEraseKeepsTheHistoryOfOtherKeys(t *testing.T) {
 	testenv.CI(t)
-	c := compacted(t)
+	c := startCompactedTable(t)
 	c.finish(c.ask(false))
 	c.wantSum(1000, 1000)
 }
 
 func TestRebuildAsksBeforeItDropsRows(t *testing.T) {
 	testenv.CI(t)
-	c := compacted(t)
+	c := startCompactedTable(t)
 	waits := func() bool {
 		c.wantSum(1000, 1000)
 		r := c.describe().Rebuild
@@ -140,7 +140,7 @@ func TestRebuildAsksBeforeItDropsRows(t *testing.T) {
 	c.varve("table rebuild orders --no-confirm --cancel --wait")
 	c.varve("table rebuild orders --no-confirm --drop-rows 979")
 	c.work(waits)
-	out, status := c.try("table", "describe", topic, "--wait")
+	out, status := c.try("table", "describe", tableTopic, "--wait")
 	if status == 0 || !strings.Contains(out, "-rows 980") {
 		t.Errorf("status %d: %s", status, out)
 	}
@@ -151,9 +151,9 @@ func TestRebuildAsksBeforeItDropsRows(t *testing.T) {
 }
 
 func TestRebuildIsInvisible(t *testing.T) {
-	c := startJSON(t)
+	c := startJSONTable(t)
 	for range 3 { // more than a new table's first file takes
-		c.write(1, 1, fmt.Sprintf(`{"price":1,"text":"%x"}`, noise(400_000)))
+		c.write(1, 1, fmt.Sprintf(`{"price":1,"text":"%x"}`, tableNoise(400_000)))
 	}
 	before, rows := c.Update(t, c.broker.Jobs), 3
 	c.varve("table rebuild orders --no-confirm")
@@ -170,7 +170,7 @@ func TestRebuildIsInvisible(t *testing.T) {
 	}
 }
 
-func noise(n int) []byte {
+func tableNoise(n int) []byte {
 	b := make([]byte, n)
 	_, _ = rand.NewChaCha8([32]byte{}).Read(b)
 	return b
@@ -178,7 +178,7 @@ func noise(n int) []byte {
 
 func TestWideningIsInvisible(t *testing.T) {
 	testenv.CI(t)
-	c := startJSON(t, "varve.table.snapshot.retention.ms=0")
+	c := startJSONTable(t, "varve.table.snapshot.retention.ms=0")
 	c.write(1, 1, `{"price":10,"none":{}}`)
 	c.Update(t, c.broker.Jobs)
 	c.write(100, 1, `{"price":24.5}`)
@@ -196,7 +196,7 @@ func TestWideningIsInvisible(t *testing.T) {
 
 func TestMergesSort(t *testing.T) {
 	testenv.CI(t)
-	c := startJSON(t, config.TableSortOrder+"=price,typo")
+	c := startJSONTable(t, config.TableSortOrder+"=price,typo")
 	for i := range 10 {
 		c.write(1, 1, fmt.Sprintf(`{"price":%d}`, i*7%10))
 		c.Update(t, c.broker.Jobs)
@@ -214,9 +214,9 @@ func TestMergesSort(t *testing.T) {
 
 func TestLatestTableDropsSupersededRows(t *testing.T) {
 	testenv.CI(t)
-	c := start(t, false)
+	c := startTableCluster(t, false)
 	setting := config.TableLatest + "=true"
-	if out, _ := c.try("topic", "alter-config", topic, "--set", setting); !strings.Contains(out, "would lose") {
+	if out, _ := c.try("topic", "alter-config", tableTopic, "--set", setting); !strings.Contains(out, "would lose") {
 		t.Errorf("with a retention: %s", out)
 	}
 	c.write(12_000, 20, `{"price":1}`)

@@ -1,4 +1,4 @@
-package rewrite_test
+package scenario
 
 import (
 	"bytes"
@@ -23,63 +23,64 @@ import (
 	"varve/internal/test/testwait"
 )
 
-// A stage is a field's type, and a value of it as JSON, in which $N is a number.
-type stage struct{ typ, value string }
+// A tableStage is a field's type, and a value of it as JSON, in which $N is a number.
+type tableStage struct{ typ, value string }
 
-// A format has chains of types in which each can read those before it.
-type format struct {
+// A valueFormat has chains of types in which each can read those before it.
+type valueFormat struct {
 	typ           schema.Type // empty: there is no id
 	record, field string      // templates: of all fields; of a name, a type and a number
 	separator     string
-	chains        [][]stage
+	chains        [][]tableStage
 }
 
-var formats = []format{
+var valueFormats = []valueFormat{
 	{schema.Avro, `{"type":"record","name":"R","fields":[%s]}`, `{"name":%[1]q,"type":["null",%[2]s],"default":null}`,
-		",", [][]stage{
+		",", [][]tableStage{
 			{{`"int"`, `-$N`}, {`"long"`, `$N000000000`}, {`"float"`, `$N.5`}, {`"double"`, `$N.1`}},
 			{{`"long"`, `$N`}, {`"long","string"`, `"x$N"`}},
 			{{`"string"`, `"s$N"`}, {`"bytes"`, `"b$N"`}},
 			{{`{"type":"array","items":"int"}`, `[$N,1]`}, {`{"type":"array","items":"double"}`, `[$N.5]`}},
 			{{`{"type":"map","values":"int"}`, `{"k":$N}`}, {`{"type":"map","values":"float"}`, `{"k":$N.5}`}}}},
-	{schema.Protobuf, `syntax = "proto3"; message M { %s }`, `%[2]s %[1]s = %[3]d;`, " ", [][]stage{
+	{schema.Protobuf, `syntax = "proto3"; message M { %s }`, `%[2]s %[1]s = %[3]d;`, " ", [][]tableStage{
 		{{`int32`, `-$N`}, {`int64`, `-$N000000000`}, {`uint64`, `$N`}, {`bool`, `true`}},
 		{{`string`, `"s$N"`}, {`repeated string`, `["a","s$N"]`}},
 		{{`repeated int32`, `[-$N]`}, {`repeated uint64`, `[$N,2]`}}}},
-	{schema.JSON, `{"type":"object","additionalProperties":false,"properties":{%s}}`, `%[1]q:%[2]s`, ",", [][]stage{
-		{{`{"type":"integer"}`, `$N`}, {`{"type":"number"}`, `$N.5`}, {`{"type":["number","string"]}`, `"x$N"`}},
-		{{`{"type":"object","properties":{"k":{"type":"integer"}}}`, `{"k":$N}`},
-			{`{"type":"object","properties":{"k":{"type":"number"}}}`, `{"k":$N.5}`}}}},
-	{"", `{"schema":{"type":"struct","fields":[%s]},"payload":$V}`, `{"field":%[1]q,"type":%[2]q}`, ",", [][]stage{
+	{schema.JSON, `{"type":"object","additionalProperties":false,"properties":{%s}}`, `%[1]q:%[2]s`, ",",
+		[][]tableStage{
+			{{`{"type":"integer"}`, `$N`}, {`{"type":"number"}`, `$N.5`}, {`{"type":["number","string"]}`, `"x$N"`}},
+			{{`{"type":"object","properties":{"k":{"type":"integer"}}}`, `{"k":$N}`},
+				{`{"type":"object","properties":{"k":{"type":"number"}}}`, `{"k":$N.5}`}}}},
+	{"", `{"schema":{"type":"struct","fields":[%s]},"payload":$V}`, `{"field":%[1]q,"type":%[2]q}`, ",", [][]tableStage{
 		{{`int32`, `$N`}, {`double`, `$N.5`}, {`string`, `"x$N"`}}}},
-	{"", `%.0s$V`, `%[1]s`, "", [][]stage{
+	{"", `%.0s$V`, `%[1]s`, "", [][]tableStage{
 		{{"", `$N`}, {"", `$N.5`}, {"", `"x$N"`}},
 		{{"", `[{"k":$N}]`}, {"", `[{"k":$N.5}]`}, {"", `[$N]`}, {"", `false`}}}},
 }
 
-// A version makes records of one schema.
-type version struct {
+// A valueVersion makes records of one schema.
+type valueVersion struct {
 	value  string
 	encode func([]byte) ([]byte, error)
 }
 
-// A model knows every record that its tables must have.
-type model struct {
-	*cluster
+// A tableModel knows every record that its tables must have.
+type tableModel struct {
+	*tableCluster
 	*rand.Rand
-	fields   map[int]map[int][]stage // by format and number, the current type and those to come
-	versions []version
-	clock    int64              // ms
-	all      map[string]written // by partition and offset
-	latest   map[string]written // by key
+	fields   map[int]map[int][]tableStage // by format and number, the current type and those to come
+	versions []valueVersion
+	clock    int64                    // ms
+	all      map[string]writtenRecord // by partition and offset
+	latest   map[string]writtenRecord // by key
 }
 
-type written struct{ key, value string }
+type writtenRecord struct{ key, value string }
 
 // evolve adds a field to a format or widens one. Formats share some names.
-func (m *model) evolve() {
-	i := m.IntN(len(formats))
-	f, fields := formats[i], m.fields[i]
+func (m *tableModel) evolve() {
+	i := m.IntN(len(valueFormats))
+	f, fields := valueFormats[i], m.fields[i]
 	for range 3 {
 		if n := 1 + 2*i + m.IntN(3); fields[n] == nil {
 			fields[n] = f.chains[m.IntN(len(f.chains))]
@@ -93,14 +94,14 @@ func (m *model) evolve() {
 		values = append(values, fmt.Sprintf(`"f%d":%s`, n, fields[n][0].value))
 	}
 	text := fmt.Sprintf(f.record, strings.Join(types, f.separator))
-	v := version{"{" + strings.Join(values, ",") + "}",
+	v := valueVersion{"{" + strings.Join(values, ",") + "}",
 		func(value []byte) ([]byte, error) { return bytes.Replace([]byte(text), []byte("$V"), value, 1), nil }}
 	if f.typ != "" {
 		s := sr.Schema{Schema: text}
 		m.check(s.Type.UnmarshalText([]byte(f.typ)))
 		registry, err := sr.NewClient(sr.URLs(m.broker.Registry))
 		m.check(err)
-		got, err := registry.CreateSchema(m.t.Context(), topic+"-"+string(f.typ), s) // which checks compatibility
+		got, err := registry.CreateSchema(m.t.Context(), tableTopic+"-"+string(f.typ), s) // which checks compatibility
 		m.check(err)
 		encoder, err := serde.NewEncoder(serde.ID{Number: int32(got.ID)}, schema.Source{Type: f.typ, Text: text}, "")
 		m.check(err)
@@ -110,10 +111,11 @@ func (m *model) evolve() {
 }
 
 // write uses any version so far. Keys move between partitions.
-func (m *model) write() {
+func (m *tableModel) write() {
 	for range 1 + m.IntN(5) {
 		m.clock += 2
-		v, w := m.versions[m.IntN(len(m.versions))], written{key: []string{secret, "a", "b", "c", "d"}[m.IntN(5)]}
+		v := m.versions[m.IntN(len(m.versions))]
+		w := writtenRecord{key: []string{erasedText, "a", "b", "c", "d"}[m.IntN(5)]}
 		r := &kgo.Record{Partition: m.Int32N(2), Key: []byte(w.key), Timestamp: time.UnixMilli(m.clock)}
 		if delete(m.latest, w.key); m.IntN(5) > 0 {
 			var err error
@@ -127,16 +129,16 @@ func (m *model) write() {
 	}
 }
 
-// plain returns a value without what depends on the type of its column.
-func plain(v any) any {
+// plainValue returns a value without what depends on the type of its column.
+func plainValue(v any) any {
 	switch v := v.(type) {
 	case nil, bool, float64:
 		return v
 	case []byte:
-		return plain(string(v))
+		return plainValue(string(v))
 	case []any:
 		for i := range v {
-			v[i] = plain(v[i])
+			v[i] = plainValue(v[i])
 		}
 		return v
 	case map[string]any:
@@ -145,7 +147,7 @@ func plain(v any) any {
 		}
 		maps.DeleteFunc(v, func(name string, x any) bool { return x == nil || strings.HasPrefix(name, "kafka_") })
 		for name := range v {
-			if v[name] = plain(v[name]); name == "string" { // a union's branch
+			if v[name] = plainValue(v[name]); name == "string" { // a union's branch
 				return v[name]
 			}
 		}
@@ -155,11 +157,11 @@ func plain(v any) any {
 	if json.Unmarshal(fmt.Append(nil, v), &parsed) != nil {
 		return v
 	}
-	return plain(parsed)
+	return plainValue(parsed)
 }
 
 // compare checks the values in a table, and returns the places or keys that it lacks.
-func (m *model) compare(latest bool) (lacking map[string]written) {
+func (m *tableModel) compare(latest bool) (lacking map[string]writtenRecord) {
 	m.t.Helper()
 	x, lacking := m.Table, maps.Clone(m.all)
 	if x.Latest = latest; latest {
@@ -171,7 +173,7 @@ func (m *model) compare(latest bool) (lacking map[string]written) {
 			id = fmt.Sprintf("%s", row["kafka_key"])
 		}
 		w, found := lacking[id]
-		if text := fmt.Sprint(row); !found || !reflect.DeepEqual(plain(row), plain(cmp.Or(w.value, "{}"))) {
+		if text := fmt.Sprint(row); !found || !reflect.DeepEqual(plainValue(row), plainValue(cmp.Or(w.value, "{}"))) {
 			m.t.Fatalf("latest=%t: %s is %s, want %v", latest, id, text, w)
 		}
 		delete(lacking, id)
@@ -179,7 +181,7 @@ func (m *model) compare(latest bool) (lacking map[string]written) {
 	return lacking
 }
 
-func (m *model) catchUp() {
+func (m *tableModel) catchUp() {
 	m.t.Helper()
 	for _, latest := range []bool{false, true} {
 		x := m.Table
@@ -197,7 +199,7 @@ func (m *model) catchUp() {
 	}
 }
 
-func (m *model) rebuild() {
+func (m *tableModel) rebuild() {
 	m.catchUp()
 	m.varve("table rebuild orders --no-confirm --latest")
 	m.varve("table rebuild orders --no-confirm")
@@ -214,17 +216,17 @@ func (m *model) rebuild() {
 	if len(dropped) != int(confirmed) {
 		m.t.Fatalf("%d rows were confirmed, and these dropped: %v", confirmed, dropped)
 	}
-	maps.DeleteFunc(m.all, func(id string, w written) bool { return dropped[id] == w })
+	maps.DeleteFunc(m.all, func(id string, w writtenRecord) bool { return dropped[id] == w })
 }
 
 // deleteReplaced ends the grace of the segments that compaction and erasures have replaced.
-func (m *model) deleteReplaced() {
+func (m *tableModel) deleteReplaced() {
 	m.sql.Exec(m.t, `UPDATE remote_segment SET changed_at = now() - interval '1 hour'
 		WHERE segment_id IN (SELECT segment_id FROM remote_segment WHERE state = 2 FOR UPDATE SKIP LOCKED)`)
 	m.run("sweep")
 }
 
-func (m *model) step() {
+func (m *tableModel) step() {
 	switch n := m.IntN(40); {
 	case n < 8:
 		m.evolve()
@@ -243,8 +245,8 @@ func (m *model) step() {
 		id := m.ask(false)
 		m.await(id, "", m.deleteReplaced)
 		m.finish(id)
-		maps.DeleteFunc(m.all, func(_ string, w written) bool { return w.key == secret })
-		delete(m.latest, secret)
+		maps.DeleteFunc(m.all, func(_ string, w writtenRecord) bool { return w.key == erasedText })
+		delete(m.latest, erasedText)
 	default:
 		m.rebuild()
 	}
@@ -259,11 +261,12 @@ func TestEveryValueIsUnderItsName(t *testing.T) {
 	}
 	for seed := range seeds {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
-			m := &model{cluster: startJSON(t, config.TableLatest+"=true"), Rand: rand.New(rand.NewPCG(seed, 62)),
-				fields: map[int]map[int][]stage{}, clock: time.Now().Add(-time.Minute).UnixMilli(),
-				all: map[string]written{}, latest: map[string]written{}}
-			for i := range formats {
-				m.fields[i] = map[int][]stage{}
+			m := &tableModel{tableCluster: startJSONTable(t, config.TableLatest+"=true"),
+				Rand: rand.New(rand.NewPCG(seed, 62)), fields: map[int]map[int][]tableStage{},
+				clock: time.Now().Add(-time.Minute).UnixMilli(),
+				all:   map[string]writtenRecord{}, latest: map[string]writtenRecord{}}
+			for i := range valueFormats {
+				m.fields[i] = map[int][]tableStage{}
 			}
 			m.evolve()
 			for range 80 {

@@ -1,4 +1,4 @@
-package rest_test
+package scenario
 
 import (
 	"encoding/json"
@@ -10,7 +10,7 @@ import (
 	"varve/internal/registry/catalog"
 )
 
-func entry(t *testing.T, text string) (e catalog.Entry) {
+func registryEntry(t *testing.T, text string) (e catalog.Entry) {
 	t.Helper()
 	check(t, json.Unmarshal([]byte(text), &e))
 	return e
@@ -18,7 +18,7 @@ func entry(t *testing.T, text string) (e catalog.Entry) {
 
 func TestRoutes(t *testing.T) {
 	t.Parallel()
-	c := start(t)
+	c := startRegistry(t)
 	c.want("GET /", 200, "{}")
 	c.want("POST / {}", 200, "{}")
 	c.want("HEAD /subjects", 200, "")
@@ -27,16 +27,17 @@ func TestRoutes(t *testing.T) {
 	c.want("GET /v1/metadata/id", 200, "kafka-cluster")
 	c.want("GET /v1/metadata/version", 200, "version")
 
-	guid := entry(t, c.want("POST /subjects/a/versions?normalize=False "+first, 200, `"version":1,"id":1`)).GUID
-	c.want("POST /subjects/a/versions "+second, 200, `"version":2,"id":2`)
-	c.want("POST /subjects/a/versions "+incompatible, 409, "price")
-	c.want("POST /subjects/b%2Fc;d/versions "+first, 200, `"id":1`)
-	c.want("POST /subjects/a "+first, 200, `"subject":"a","version":1`)
-	c.want("POST /subjects/a "+incompatible, 404, "40403")
-	c.want("POST /compatibility/subjects/a/versions "+first, 200, `{"is_compatible":true}`)
-	c.want("POST /compatibility/subjects/a/versions/1?verbose=true "+first, 200, `"messages":[]`)
-	c.want("POST /compatibility/subjects/a/versions/latest?verbose=True "+incompatible, 200, "price")
-	c.want("POST /subjects/r/versions "+body(`["null","Order"]`, `"metadata":{"properties":{"k":"v"}}`,
+	guid := registryEntry(t, c.want("POST /subjects/a/versions?normalize=False "+firstSchema, 200,
+		`"version":1,"id":1`)).GUID
+	c.want("POST /subjects/a/versions "+secondSchema, 200, `"version":2,"id":2`)
+	c.want("POST /subjects/a/versions "+incompatibleSchema, 409, "price")
+	c.want("POST /subjects/b%2Fc;d/versions "+firstSchema, 200, `"id":1`)
+	c.want("POST /subjects/a "+firstSchema, 200, `"subject":"a","version":1`)
+	c.want("POST /subjects/a "+incompatibleSchema, 404, "40403")
+	c.want("POST /compatibility/subjects/a/versions "+firstSchema, 200, `{"is_compatible":true}`)
+	c.want("POST /compatibility/subjects/a/versions/1?verbose=true "+firstSchema, 200, `"messages":[]`)
+	c.want("POST /compatibility/subjects/a/versions/latest?verbose=True "+incompatibleSchema, 200, "price")
+	c.want("POST /subjects/r/versions "+schemaBody(`["null","Order"]`, `"metadata":{"properties":{"k":"v"}}`,
 		`"references":[{"name":"Order","subject":"a","version":1}]`), 200, `"id":3`)
 
 	for path, want := range map[string]string{
@@ -46,12 +47,12 @@ func TestRoutes(t *testing.T) {
 		"/subjects?subjectPrefix=b/c;":        `["b/c;d"]`,
 		"/subjects/a/versions":                `[1,2]`,
 		"/subjects/a/versions/-1":             `"version":2`,
-		"/subjects/a/versions/1/schema":       record(""),
+		"/subjects/a/versions/1/schema":       avroRecord(""),
 		"/subjects/a/versions/1/referencedby": `[3]`,
 		"/subjects/r/metadata?key=k&value=v":  `"id":3`,
 		"/schemas/ids/1?subject=a":            guid,
 		"/schemas/ids/1?fetchMaxId=true":      `"maxId":3`,
-		"/schemas/ids/1/schema":               record(""),
+		"/schemas/ids/1/schema":               avroRecord(""),
 		"/schemas/ids/1/subjects":             `["a","b/c;d"]`,
 		"/schemas/ids/2/versions":             `[{"subject":"a","version":2}]`,
 		"/schemas/guids/" + guid:              "Order",
@@ -84,11 +85,11 @@ func TestRoutes(t *testing.T) {
 		c.want("GET /config"+scope+"?defaultToGlobal=true", 200, "BACKWARD")
 		c.want("PUT /mode"+scope+`?force=true {"mode":"IMPORT"}`, 200, `{"mode":"IMPORT"}`)
 		c.want("GET /mode"+scope, 200, "IMPORT")
-		c.want("POST /subjects/new/versions "+body(`"int"`, `"id":70`, `"version":7`), 200, `"version":7,"id":70`)
+		c.want("POST /subjects/new/versions "+schemaBody(`"int"`, `"id":70`, `"version":7`), 200, `"version":7,"id":70`)
 		c.want("DELETE /mode"+scope, 200, "IMPORT")
 	}
 
-	c.want("POST /contexts/.x/subjects/a/versions "+incompatible, 200, `"id":1`)
+	c.want("POST /contexts/.x/subjects/a/versions "+incompatibleSchema, 200, `"id":1`)
 	c.want("GET /contexts", 200, `[".",".x"]`)
 	c.want("GET /contexts?contextPrefix=.x", 200, `[".x"]`)
 	c.want("GET /contexts/x/subjects", 200, `[":.x:a"]`)
@@ -113,20 +114,20 @@ func TestRoutes(t *testing.T) {
 
 func TestBadRequests(t *testing.T) {
 	t.Parallel()
-	c := start(t)
+	c := startRegistry(t)
 	const register = "POST /subjects/a/versions "
 	c.want(register, 422, "no body")
 	c.want(register+"{}", 422, "42201")
 	c.want(register+"[]", 400, "object")
-	c.want(register+first+"x", 400, "not JSON")
+	c.want(register+firstSchema+"x", 400, "not JSON")
 	c.want(register+`{"schema":{}}`, 400, "must be a string")
 	c.want(register+`{"id":4294967297}`, 400, "id")
 	c.want(register+"{\"schema\":\"\xff\"}", 400, "UTF-8")
-	c.want(register+body(`"int"`, `"schemaTagsToAdd":[{}]`), 422, "not supported")
+	c.want(register+schemaBody(`"int"`, `"schemaTagsToAdd":[{}]`), 422, "not supported")
 	c.want(register+`{"references":[`+strings.Repeat("{},", 30_000)+"{}]}", 422, "JSON values")
-	c.with("Content-Type", "text/plain").want(register+first, 415, "Content-Type")
-	c.want("POST /subjects/%00/versions "+first, 422, "42208")
-	c.want("POST /contexts/a:b/subjects/a/versions "+first, 422, "42208")
+	c.with("Content-Type", "text/plain").want(register+firstSchema, 415, "Content-Type")
+	c.want("POST /subjects/%00/versions "+firstSchema, 422, "42208")
+	c.want("POST /contexts/a:b/subjects/a/versions "+firstSchema, 422, "42208")
 	c.want("GET /subjects/a/versions/0", 422, "42202")
 	c.want("GET /subjects?offset=-1", 400, "offset")
 	c.want("GET /subjects?limit=x", 400, "limit")
@@ -135,15 +136,15 @@ func TestBadRequests(t *testing.T) {
 	c.want(`PUT /mode {"mode":"SOME"}`, 422, "42204")
 	c.want("PUT /subjects", 405, "405")
 
-	c.with("Origin", "http://shop.example").want(register+first, 403, "Web pages")
+	c.with("Origin", "http://shop.example").want(register+firstSchema, 403, "Web pages")
 	c.with("Sec-Fetch-Site", "cross-site").want("GET /subjects", 403, "Web pages")
 	c.with("Host", "shop.example").want("GET /subjects", 403, "varve.registry.hosts")
 	c.with("Host", "varve:8081").with("Sec-Fetch-Site", "none").want("GET /subjects", 200, "[]")
 
 	doc := strings.Repeat("€,", 20_000)
-	large := body(record(`{"name":"a","type":"int","doc":"` + doc + `"}`))
-	for _, c := range []client{c, c.with("Transfer-Encoding", "chunked")} {
-		c.want(register+first+strings.Repeat(" ", 4<<20), 422, "42209")
+	large := schemaBody(avroRecord(`{"name":"a","type":"int","doc":"` + doc + `"}`))
+	for _, c := range []registryClient{c, c.with("Transfer-Encoding", "chunked")} {
+		c.want(register+firstSchema+strings.Repeat(" ", 4<<20), 422, "42209")
 		c.with("Content-Type", "Application/JSON; charset=utf-8").want(register+"\ufeff"+large, 200, doc)
 	}
 	c.want("GET /schemas/ids/4294967297", 404, "40403")
@@ -157,22 +158,24 @@ func TestBadRequests(t *testing.T) {
 
 func TestTrapUnknownRouteHasAnErrorBody(t *testing.T) {
 	t.Parallel()
-	start(t).want("GET /associations/resources/-/orders", 404, `{"error_code":404,"message":"HTTP 404 Not Found"}`)
+	startRegistry(t).want("GET /associations/resources/-/orders", 404,
+		`{"error_code":404,"message":"HTTP 404 Not Found"}`)
 }
 
 func TestTrapNullAndUnknownFieldsAreAccepted(t *testing.T) {
 	t.Parallel()
-	c := start(t)
-	c.want("POST /subjects/a/versions "+body(record(""), `"metadata":null,"ruleSet":null,"references":null`,
+	c := startRegistry(t)
+	c.want("POST /subjects/a/versions "+schemaBody(avroRecord(""), `"metadata":null,"ruleSet":null,"references":null`,
 		`"schemaType":null,"id":-1,"version":0,"newer":1`), 200, `"id":1`)
-	c.want("POST /subjects/a "+first, 200, `"id":1`)
+	c.want("POST /subjects/a "+firstSchema, 200, `"id":1`)
 }
 
 func TestTrapErrorsHaveOnlyTwoFields(t *testing.T) {
 	t.Parallel()
-	c := start(t)
-	c.want("POST /subjects/a/versions "+first, 200, "")
-	for _, line := range []string{"GET /schemas/ids/9", "PUT /config {", "POST /subjects/a/versions " + incompatible} {
+	c := startRegistry(t)
+	c.want("POST /subjects/a/versions "+firstSchema, 200, "")
+	for _, line := range []string{"GET /schemas/ids/9", "PUT /config {",
+		"POST /subjects/a/versions " + incompatibleSchema} {
 		_, text, _ := c.send(line)
 		var fields map[string]any
 		check(t, json.Unmarshal([]byte(text), &fields))
@@ -184,17 +187,17 @@ func TestTrapErrorsHaveOnlyTwoFields(t *testing.T) {
 
 func TestTrapSerializedFormatWithReferences(t *testing.T) {
 	t.Parallel()
-	c := start(t)
+	c := startRegistry(t)
 	const kind = `"schemaType":"PROTOBUF"`
 	const references = `"references":[{"name":"a.proto","subject":"a","version":1}]`
-	c.want("POST /subjects/a/versions "+body(`syntax="proto3"; message A {}`, kind), 200, "")
-	c.want("POST /subjects/b/versions "+body(`syntax="proto3"; import "a.proto"; message B { A a = 1; }`, kind,
+	c.want("POST /subjects/a/versions "+schemaBody(`syntax="proto3"; message A {}`, kind), 200, "")
+	c.want("POST /subjects/b/versions "+schemaBody(`syntax="proto3"; import "a.proto"; message B { A a = 1; }`, kind,
 		references), 200, "")
 	for _, path := range []string{"/schemas/ids/2", "/subjects/b/versions/1"} {
-		text := entry(t, c.want("GET "+path+"?format=serialized", 200, references)).Text
+		text := registryEntry(t, c.want("GET "+path+"?format=serialized", 200, references)).Text
 		if strings.Contains(text, " ") {
 			t.Errorf("%s is not base64", text)
 		}
-		c.want("POST /subjects/b "+body(text, kind, references), 200, `"id":2`)
+		c.want("POST /subjects/b "+schemaBody(text, kind, references), 200, `"id":2`)
 	}
 }

@@ -1,33 +1,22 @@
-package rest_test
+package scenario
 
 import (
 	"encoding/json"
 	"io"
 	"net/http"
-	"os"
 	"strings"
 	"testing"
 	"time"
 
 	"varve/internal/test/testcluster"
 	"varve/internal/test/testcluster/inprocess"
-	"varve/internal/test/testpg"
 	"varve/internal/test/testwait"
 )
 
-func TestMain(m *testing.M) { os.Exit(testpg.Main(m).Run()) }
+type registrySettings = map[string]string
 
-type settings = map[string]string
-
-func check(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
-// tryStart runs a broker until the test ends. Later settings win.
-func tryStart(t *testing.T, more ...settings) (*testcluster.Broker, error) {
+// tryStartRegistry runs a broker until the test ends. Later settings win.
+func tryStartRegistry(t *testing.T, more ...registrySettings) (*testcluster.Broker, error) {
 	t.Helper()
 	options := []testcluster.ClusterOption{inprocess.Run(), testcluster.Stopped(), testcluster.Registry(),
 		testcluster.DefaultIntervals(), testcluster.Set("connection.failed.authentication.delay.ms", "0")}
@@ -38,28 +27,29 @@ func tryStart(t *testing.T, more ...settings) (*testcluster.Broker, error) {
 	return b, b.TryStart()
 }
 
-func start(t *testing.T, more ...settings) client {
+func startRegistry(t *testing.T, more ...registrySettings) registryClient {
 	t.Helper()
-	b, err := tryStart(t, more...)
+	b, err := tryStartRegistry(t, more...)
 	check(t, err)
-	return client{t, b, &http.Transport{}, http.Header{"Content-Type": {"application/vnd.schemaregistry.v1+json"}}}
+	return registryClient{t, b, &http.Transport{},
+		http.Header{"Content-Type": {"application/vnd.schemaregistry.v1+json"}}}
 }
 
-type client struct {
+type registryClient struct {
 	t         *testing.T
 	broker    *testcluster.Broker
 	transport *http.Transport
 	header    http.Header
 }
 
-func (c client) with(header, value string) client {
+func (c registryClient) with(header, value string) registryClient {
 	c.header = c.header.Clone()
 	c.header.Set(header, value)
 	return c
 }
 
 // send takes "METHOD PATH [BODY]". The status is 0 if there is no response.
-func (c client) send(line string) (status int, body string, header http.Header) {
+func (c registryClient) send(line string) (status int, body string, header http.Header) {
 	c.t.Helper()
 	method, line, _ := strings.Cut(line, " ")
 	path, body, _ := strings.Cut(line, " ")
@@ -77,7 +67,7 @@ func (c client) send(line string) (status int, body string, header http.Header) 
 }
 
 // want returns the body, which must contain part.
-func (c client) want(line string, status int, part string) string {
+func (c registryClient) want(line string, status int, part string) string {
 	c.t.Helper()
 	got, body, _ := c.send(line)
 	if got != status || !strings.Contains(body, part) {
@@ -87,7 +77,7 @@ func (c client) want(line string, status int, part string) string {
 }
 
 // await waits until a change has reached the broker.
-func (c client) await(line string, status int) {
+func (c registryClient) await(line string, status int) {
 	c.t.Helper()
 	testwait.Poll(time.Minute, 5*time.Millisecond, func() bool {
 		got, _, _ := c.send(line)
@@ -96,18 +86,18 @@ func (c client) await(line string, status int) {
 	c.want(line, status, "")
 }
 
-// body returns a request for a schema, with further fields.
-func body(text string, fields ...string) string {
+// schemaBody returns a request for a schema, with further fields.
+func schemaBody(text string, fields ...string) string {
 	quoted, _ := json.Marshal(text)
 	return "{" + strings.Join(append(fields, `"schema":`+string(quoted)), ",") + "}"
 }
 
-func record(fields string) string {
+func avroRecord(fields string) string {
 	return `{"type":"record","name":"Order","fields":[` + fields + `]}`
 }
 
 var (
-	first        = body(record(""))
-	second       = body(record(`{"name":"note","type":"string","default":""}`))
-	incompatible = body(record(`{"name":"price","type":"long"}`))
+	firstSchema        = schemaBody(avroRecord(""))
+	secondSchema       = schemaBody(avroRecord(`{"name":"note","type":"string","default":""}`))
+	incompatibleSchema = schemaBody(avroRecord(`{"name":"price","type":"long"}`))
 )

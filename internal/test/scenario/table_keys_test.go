@@ -1,4 +1,4 @@
-package rewrite_test
+package scenario
 
 import (
 	"encoding/binary"
@@ -40,9 +40,11 @@ func avroKey(schemaID int32, inHeader bool) keyEncoding {
 	}
 }
 
-func (c *cluster) registerKey(typ string) int32 { return c.registerKeyAs(topic+"-key", "Key", typ) }
+func (c *tableCluster) registerKey(typ string) int32 {
+	return c.registerKeyAs(tableTopic+"-key", "Key", typ)
+}
 
-func (c *cluster) registerKeyAs(subject, name, typ string) int32 {
+func (c *tableCluster) registerKeyAs(subject, name, typ string) int32 {
 	c.t.Helper()
 	registry, err := (&connect.Flags{Brokers: c.broker.Addr}).Registry(c.t.Context(), nil)
 	c.check(err)
@@ -55,7 +57,7 @@ func (c *cluster) registerKeyAs(subject, name, typ string) int32 {
 }
 
 // writeIDs commits a file with a record for each id. The empty value makes tombstones.
-func (c *cluster) writeIDs(encode keyEncoding, value string, ids ...int) {
+func (c *tableCluster) writeIDs(encode keyEncoding, value string, ids ...int) {
 	c.t.Helper()
 	var records []*kgo.Record
 	for _, id := range ids {
@@ -69,7 +71,7 @@ func (c *cluster) writeIDs(encode keyEncoding, value string, ids ...int) {
 	c.Update(c.t, c.broker.Jobs)
 }
 
-func (c *cluster) wantColumn(name, want string) {
+func (c *tableCluster) wantColumn(name, want string) {
 	c.t.Helper()
 	var values []string
 	for _, row := range c.Rows(c.t) {
@@ -82,7 +84,7 @@ func (c *cluster) wantColumn(name, want string) {
 }
 
 func TestAWidenedKeyKeepsItsRow(t *testing.T) {
-	c := startLatest(t)
+	c := startLatestTable(t)
 	narrow, wide := c.registerKey("int"), c.registerKey("long")
 	for _, step := range []struct {
 		first         int
@@ -99,7 +101,7 @@ func TestAWidenedKeyKeepsItsRow(t *testing.T) {
 
 // Rows that were converted before their schema was registered have no decoded key.
 func TestALateSchemaGivesNoKeyASecondRow(t *testing.T) {
-	c := startLatest(t)
+	c := startLatestTable(t)
 	c.writeIDs(avroKey(1, false), "old", 1, 2)
 	c.writeIDs(avroKey(1, true), "old", 3, 4)
 	c.writeIDs(avroKey(c.registerKey("int"), false), "new", 1, 3)
@@ -107,7 +109,7 @@ func TestALateSchemaGivesNoKeyASecondRow(t *testing.T) {
 }
 
 func TestATableOfAnEarlierLevelHeals(t *testing.T) {
-	c := startLatest(t)
+	c := startLatestTable(t)
 	setLevel := func(level string) {
 		c.broker.Stop(t)
 		c.sql.Exec(t, `UPDATE broker_config SET value = $1 WHERE name = 'varve.version'`, level)
@@ -127,32 +129,32 @@ func TestATableOfAnEarlierLevelHeals(t *testing.T) {
 	c.wantColumn("value", "new1 new3 new4")
 }
 
-func (c *cluster) eraseDecoded(key string) *erase.Receipt {
+func (c *tableCluster) eraseDecoded(key string) *erase.Receipt {
 	c.t.Helper()
 	service := admin.Service{Store: c.store, Config: c.settings}
 	started, err := service.Erase(c.t.Context(), admin.Superuser{},
-		erase.Request{Topic: topic, Keys: [][]byte{[]byte(key)}, DecodeKeys: true}, nil)
+		erase.Request{Topic: tableTopic, Keys: [][]byte{[]byte(key)}, DecodeKeys: true}, nil)
 	c.check(err)
 	return c.await(started.ID, "")
 }
 
 func TestEraseByADecodedKeyThatOnlyTheTableHas(t *testing.T) {
 	testenv.CI(t)
-	c := start(t, true)
+	c := startTableCluster(t, true)
 	c.set("cleanup.policy=compact", "remote.storage.enable=false", "segment.ms=1", "min.cleanable.dirty.ratio=0")
 	id := c.registerKey("int")
 	for _, encode := range []keyEncoding{connectKey("int32"), avroKey(id, false), avroKey(id, true)} {
-		c.writeIDs(encode, secret, 7)
+		c.writeIDs(encode, erasedText, 7)
 		c.writeIDs(encode, "kept", 7, 8)
 	}
 	c.compactLog(0)
 	c.Update(t, c.broker.Jobs)
-	if log := c.varve("topic consume orders -o :end -f %v"); strings.Contains(log, secret) {
+	if log := c.varve("topic consume orders -o :end -f %v"); strings.Contains(log, erasedText) {
 		t.Fatal("the log still has ", log)
 	}
 
 	r := c.eraseDecoded(`{"id": 7}`)
-	if left := c.holders(secret); !r.Complete || !r.DecodedKeys || left != nil {
+	if left := c.holders(erasedText); !r.Complete || !r.DecodedKeys || left != nil {
 		t.Errorf("the key is in %q, and the receipt is %+v", left, r)
 	}
 	c.wantColumn("value", "kept8 kept8 kept8 last")
@@ -163,7 +165,7 @@ func TestEraseByADecodedKeyThatOnlyTheTableHas(t *testing.T) {
 
 // Compaction compares bytes, so the log keeps the value when the tombstone of the other encoding has gone.
 func TestARebuildKeepsAWidenedKeyDeleted(t *testing.T) {
-	c := startLatest(t)
+	c := startLatestTable(t)
 	c.writeIDs(connectKey("int32"), "old", 1, 2)
 	c.writeIDs(connectKey("int64"), "", 1)
 	c.expireTombstones(0)
@@ -176,7 +178,7 @@ func TestARebuildKeepsAWidenedKeyDeleted(t *testing.T) {
 
 func TestAnErasureTakesNoKeyOfAnotherType(t *testing.T) {
 	testenv.CI(t)
-	c := start(t, true)
+	c := startTableCluster(t, true)
 	c.writeIDs(avroKey(c.registerKeyAs("Customer", "Customer", "int"), false), "customer", 7)
 	c.writeIDs(avroKey(c.registerKeyAs("Order", "Order", "int"), false), "order", 7)
 	erase := func(key string, complete bool, left string) {
@@ -191,7 +193,7 @@ func TestAnErasureTakesNoKeyOfAnotherType(t *testing.T) {
 	erase(`{"id":7}`, false, "customer7order7")
 	c.wantColumn("value", "customer7 order7")
 
-	c.registerKeyAs(topic+"-key", "Customer", "int")
+	c.registerKeyAs(tableTopic+"-key", "Customer", "int")
 	erase(`{"id":7}`, false, "order7")
 	c.writeIDs(connectKey("int32"), "kept", 9)
 	erase("\x00\x00\x00\x00\x02\x0e", true, "kept9")
@@ -200,8 +202,9 @@ func TestAnErasureTakesNoKeyOfAnotherType(t *testing.T) {
 // Keys of eight bytes decode only by the topic's own subject, which is not named after its hidden name.
 func TestAnErasureInADeletedTopicBringsNoKeyBack(t *testing.T) {
 	const eightBytes = 10000
-	c := startLatest(t)
-	c.check(c.client.ProduceSync(t.Context(), &kgo.Record{Key: []byte(secret), Value: []byte(secret)}).FirstErr())
+	c := startLatestTable(t)
+	c.check(c.client.ProduceSync(t.Context(),
+		&kgo.Record{Key: []byte(erasedText), Value: []byte(erasedText)}).FirstErr())
 	c.writeIDs(avroKey(1, false), "old", 1, eightBytes)
 	c.registerKey("int")
 	c.writeIDs(avroKey(c.registerKey("long"), false), "", eightBytes)

@@ -1,4 +1,4 @@
-package restore_test
+package scenario
 
 import (
 	"bytes"
@@ -26,12 +26,10 @@ import (
 	"varve/internal/test/testpg"
 )
 
-func TestMain(m *testing.M) { os.Exit(testpg.Main(m).Run()) }
+// pipelineOutputs have one partition each, on the brokers 1 and 2 in turn.
+var pipelineOutputs = []string{"debits", "credits", "fees", "state"}
 
-// outputs have one partition each, on the brokers 1 and 2 in turn.
-var outputs = []string{"debits", "credits", "fees", "state"}
-
-const maxInput = 20
+const pipelineInputs = 20
 
 // A pipeline turns input record n into a record n in some outputs, exactly once.
 type pipeline struct {
@@ -92,11 +90,11 @@ func (p *pipeline) maybeRunJob(brokers int) {
 func (p *pipeline) transact(producer *kgo.Client, oneEpoch bool, shippingBrokers int) {
 	ctx, commit := p.t.Context(), p.random.IntN(5) > 0
 	p.must(nil, producer.BeginTransaction())
-	for _, i := range p.random.Perm(len(outputs))[:1+p.random.IntN(3)] {
-		if p.write(producer, outputs[i], p.next); commit {
-			p.written[outputs[i]] = append(p.written[outputs[i]], p.next)
+	for _, i := range p.random.Perm(len(pipelineOutputs))[:1+p.random.IntN(3)] {
+		if p.write(producer, pipelineOutputs[i], p.next); commit {
+			p.written[pipelineOutputs[i]] = append(p.written[pipelineOutputs[i]], p.next)
 		}
-		p.t.Log(p.next, "to", outputs[i])
+		p.t.Log(p.next, "to", pipelineOutputs[i])
 		p.maybeRunJob(shippingBrokers)
 	}
 	id, epoch, err := producer.ProducerID(ctx)
@@ -122,9 +120,9 @@ func (p *pipeline) transact(producer *kgo.Client, oneEpoch bool, shippingBrokers
 func (p *pipeline) awaitMarkers() {
 	admin := kadm.NewClient(p.client)
 	testcluster.Eventually(p.t, time.Minute, func() error {
-		stable, err := admin.ListCommittedOffsets(p.t.Context(), outputs...)
-		ends, endErr := admin.ListEndOffsets(p.t.Context(), outputs...)
-		for _, topic := range outputs {
+		stable, err := admin.ListCommittedOffsets(p.t.Context(), pipelineOutputs...)
+		ends, endErr := admin.ListEndOffsets(p.t.Context(), pipelineOutputs...)
+		for _, topic := range pipelineOutputs {
 			if stable[topic][0].Offset != ends[topic][0].Offset {
 				return fmt.Errorf("%s has an open transaction", topic)
 			}
@@ -159,9 +157,9 @@ func (p *pipeline) restore() {
 func (p *pipeline) readCommitted(topic string) (values []int) {
 	ctx, cancel := context.WithTimeout(p.t.Context(), time.Minute)
 	defer cancel()
-	p.write(p.client, topic, maxInput)
+	p.write(p.client, topic, pipelineInputs)
 	consumer := p.newClient(kgo.ConsumeTopics(topic), kgo.FetchIsolationLevel(kgo.ReadCommitted()))
-	for !slices.Contains(values, maxInput) {
+	for !slices.Contains(values, pipelineInputs) {
 		consumer.PollFetches(ctx).EachRecord(func(r *kgo.Record) {
 			n, _ := strconv.Atoi(string(r.Value))
 			values = append(values, n)
@@ -184,12 +182,12 @@ func TestRestoreFindsAConsistentCut(t *testing.T) {
 			p := &pipeline{t: t, random: rand.New(rand.NewPCG(uint64(seed), 0)), written: map[string][]int{},
 				Cluster: testcluster.New(t, inprocess.Run(), testcluster.Brokers(2), testcluster.ManualJobs())}
 			p.client = p.newClient()
-			for i, topic := range outputs[:3] {
+			for i, topic := range pipelineOutputs[:3] {
 				p.create(topic, 1+i%2, "segment.ms", "1")
 			}
 			p.create("state", 2, "cleanup.policy", "compact")
 			p.create("input", 1, "cleanup.policy", "delete")
-			for n := range maxInput {
+			for n := range pipelineInputs {
 				p.write(p.client, "input", n)
 			}
 			p.RunJobs(t, "tail", "backup")
@@ -203,7 +201,7 @@ func TestRestoreFindsAConsistentCut(t *testing.T) {
 			p.restore()
 
 			got := map[string][]int{}
-			for _, topic := range outputs {
+			for _, topic := range pipelineOutputs {
 				got[topic] = p.readCommitted(topic)
 			}
 			offsets, err := kadm.NewClient(p.client).FetchOffsets(t.Context(), "job")
@@ -214,7 +212,7 @@ func TestRestoreFindsAConsistentCut(t *testing.T) {
 			if safe := min(p.shipped[0], p.shipped[1]); offset < safe {
 				t.Errorf("the group is at %d, but the bucket had all below %d", offset, safe)
 			}
-			for _, topic := range outputs {
+			for _, topic := range pipelineOutputs {
 				n, _ := slices.BinarySearch(p.written[topic], offset)
 				if want := p.written[topic][:n]; !slices.Equal(got[topic], want) {
 					t.Errorf("the group is at %d, and %s has %v: want %v", offset, topic, got[topic], want)

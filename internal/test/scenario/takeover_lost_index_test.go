@@ -1,4 +1,4 @@
-package takeover_test
+package scenario
 
 import (
 	"errors"
@@ -19,7 +19,7 @@ import (
 
 // stopWithTail uploads 100 records, writes 50 more that only tails get, stops the broker and wipes its disk. It
 // returns their values, and the path of the newest segment without its extension.
-func (c cluster) stopWithTail() (values []string, newest string) {
+func (c takeoverCluster) stopWithTail() (values []string, newest string) {
 	var records []*kgo.Record
 	for i := range 150 {
 		values = append(values, strconv.Itoa(i))
@@ -49,8 +49,8 @@ func (c cluster) stopWithTail() (values []string, newest string) {
 }
 
 // expectTakeover fails at once if the broker gives the partition up.
-func (c cluster) expectTakeover(values []string) {
-	testcluster.Eventually(c.t, patience, func() error {
+func (c takeoverCluster) expectTakeover(values []string) {
+	testcluster.Eventually(c.t, takeoverTimeout, func() error {
 		if strings.Contains(c.Broker(1).LogText(c.t), "the bucket lacks records") {
 			c.t.Fatal("the takeover has left out the tail")
 		}
@@ -64,7 +64,7 @@ func (c cluster) expectTakeover(values []string) {
 }
 
 func TestATakeoverNeedsNoNewestIndex(t *testing.T) {
-	c := start(t, testcluster.Set("remote.log.manager.task.interval.ms", "100"))
+	c := startTakeoverCluster(t, testcluster.Set("remote.log.manager.task.interval.ms", "100"))
 	values, newest := c.stopWithTail()
 	c.check(os.Remove(newest + ".idx"))
 
@@ -74,7 +74,7 @@ func TestATakeoverNeedsNoNewestIndex(t *testing.T) {
 
 func TestATakeoverKeepsTheTailWhileItWaitsForTheNewestSegment(t *testing.T) {
 	testenv.CI(t)
-	c := start(t, testcluster.Set("remote.log.manager.task.interval.ms", "100"))
+	c := startTakeoverCluster(t, testcluster.Set("remote.log.manager.task.interval.ms", "100"))
 	values, newest := c.stopWithTail()
 	aside := filepath.Join(c.Dir, "aside")
 	c.check(os.Remove(newest + ".idx"))

@@ -1,4 +1,4 @@
-package rewrite_test
+package scenario
 
 import (
 	"slices"
@@ -12,7 +12,7 @@ import (
 
 func TestMergeDiscardsADamagedSource(t *testing.T) {
 	testenv.CI(t)
-	c := start(t, true)
+	c := startTableCluster(t, true)
 	for i := range int32(10) {
 		c.add(i%2, "a")
 	}
@@ -29,7 +29,7 @@ func TestMergeDiscardsADamagedSource(t *testing.T) {
 // TestRetentionReleasesWhatItRemoves: so records are converted again if a restore lowers the log start.
 func TestRetentionReleasesWhatItRemoves(t *testing.T) {
 	testenv.CI(t)
-	c := start(t, true)
+	c := startTableCluster(t, true)
 	c.add(0, "a", "b")
 	c.produce(1, "other")
 	c.add(0, "c", "d")
@@ -48,7 +48,7 @@ func TestRetentionReleasesWhatItRemoves(t *testing.T) {
 // TestRetentionOfManyFiles has more of them than one commit removes.
 func TestRetentionOfManyFiles(t *testing.T) {
 	testenv.CI(t)
-	c := start(t, true)
+	c := startTableCluster(t, true)
 	const n = 510
 	c.add(0, "a")
 	c.produce(0, slices.Repeat([]string{"a"}, n)...)

@@ -1,4 +1,4 @@
-package config_test
+package scenario
 
 import (
 	"context"
@@ -83,7 +83,8 @@ func (c kafkaCluster) compareAnswers(t *testing.T) {
 		}
 	}
 	if len(answers) != len(topicCases()) {
-		t.Errorf("%s has %d answers, and there are %d cases: go test ./internal/config -kafka", c.file, len(answers),
+		t.Errorf("%s has %d answers, and there are %d cases: "+
+			"go test ./internal/test/scenario -run TestTopicSettingsAreKafkas -kafka", c.file, len(answers),
 			len(topicCases()))
 	}
 }

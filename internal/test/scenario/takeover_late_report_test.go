@@ -1,4 +1,4 @@
-package takeover_test
+package scenario
 
 import (
 	"testing"
@@ -15,13 +15,13 @@ import (
 // earlier leader has shipped, even if that reports it after the election.
 func TestAStopUsesALateReportOfTheLastLeader(t *testing.T) {
 	testenv.CI(t)
-	c := start(t, testcluster.ManualJobs(), testcluster.FeatureLevel(feature.Takeover))
+	c := startTakeoverCluster(t, testcluster.ManualJobs(), testcluster.FeatureLevel(feature.Takeover))
 	c.create("table", 1, 1, "cleanup.policy=compact", "segment.ms=1", "min.cleanable.dirty.ratio=0")
 	for range 8 {
 		c.produce(c.client(), "table", "same")
 		c.RunJobs(t, "tail", "compaction")
 	}
-	open := c.client(kgo.TransactionalID("open"), kgo.TransactionTimeout(2*patience))
+	open := c.client(kgo.TransactionalID("open"), kgo.TransactionTimeout(2*takeoverTimeout))
 	c.check(open.BeginTransaction())
 	c.produce(open, "table", "open")
 	c.StopAll(t)

@@ -1,4 +1,4 @@
-package rewrite_test
+package scenario
 
 import (
 	"context"
@@ -32,8 +32,8 @@ func (b *interruptedBucket) Get(ctx context.Context, key string, offset, n int64
 
 func TestEraseResumesInATable(t *testing.T) {
 	testenv.CI(t)
-	c := start(t, true)
-	for _, key := range []string{"a", "b", secret, "c"} {
+	c := startTableCluster(t, true)
+	for _, key := range []string{"a", "b", erasedText, "c"} {
 		c.add(0, key)
 	}
 	files, id := c.files(table.Live), c.ask(false)
@@ -43,7 +43,7 @@ func TestEraseResumesInATable(t *testing.T) {
 		r := rewrite.New(rewrite.Config{Store: c.Store, Erasures: c.store.TableErasures(), Bucket: b, Now: time.Now,
 			Limits: &work.Limits{}})
 		err := r.NewErasure(table.ErasureRequest{ID: id, Topic: c.Topic,
-			Matches:  func(key, _ []byte) (bool, error) { return string(key) == secret, nil },
+			Matches:  func(key, _ []byte) (bool, error) { return string(key) == erasedText, nil },
 			Progress: func(context.Context, string, ...any) {}}).Erase(t.Context())
 		if !errors.Is(err, errInterrupted) || len(b.read) != want {
 			t.Fatalf("read %q, want %d files: %v", b.read, want, err)

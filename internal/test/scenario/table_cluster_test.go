@@ -1,4 +1,4 @@
-package rewrite_test
+package scenario
 
 import (
 	"bytes"
@@ -7,7 +7,6 @@ import (
 	"hash/crc32"
 	"io"
 	"net/http"
-	"os"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -32,12 +31,10 @@ import (
 	_ "varve/tiering/s3" // the driver of the mocks
 )
 
-func TestMain(m *testing.M) { os.Exit(testpg.Main(m).Run()) }
+const tableTopic = "orders"
 
-const topic = "orders"
-
-// A cluster is a broker whose jobs run on request, a bucket with versioning, and a topic with two partitions.
-type cluster struct {
+// A tableCluster is a broker whose jobs run on request, a bucket with versioning, and a topic with two partitions.
+type tableCluster struct {
 	built *testcluster.Cluster
 	testtable.Table
 	t        *testing.T
@@ -49,9 +46,9 @@ type cluster struct {
 	hook     atomic.Pointer[func(*http.Request) *buckettest.Answer]
 }
 
-func start(t *testing.T, enabled bool) *cluster {
+func startTableCluster(t *testing.T, enabled bool) *tableCluster {
 	t.Parallel()
-	c := &cluster{t: t}
+	c := &tableCluster{t: t}
 	c.hook.Store(new(buckettest.Forbids()))
 	mock := buckettest.Kind{Versioning: "Enabled",
 		Refuse: func(r *http.Request) *buckettest.Answer { return (*c.hook.Load())(r) }}.NewStore()
@@ -67,26 +64,26 @@ func start(t *testing.T, enabled bool) *cluster {
 	t.Cleanup(c.store.Close)
 	c.Bucket, err = buckets.Open(t.Context(), built.BucketURL())
 	c.check(err)
-	c.client, err = kgo.NewClient(kgo.SeedBrokers(c.broker.Addr), kgo.DefaultProduceTopic(topic),
+	c.client, err = kgo.NewClient(kgo.SeedBrokers(c.broker.Addr), kgo.DefaultProduceTopic(tableTopic),
 		kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.MetadataMinAge(10*time.Millisecond))
 	c.check(err)
 	t.Cleanup(c.client.Close)
 
 	created, err := kadm.NewClient(c.client).CreateTopic(t.Context(), 2, 1,
-		map[string]*string{config.TableEnable: new(fmt.Sprint(enabled))}, topic)
+		map[string]*string{config.TableEnable: new(fmt.Sprint(enabled))}, tableTopic)
 	c.check(err)
 	c.Store, c.Topic, c.sql = c.store.Tables(), metadata.TopicID(created.ID), testpg.Connect(t, database)
 	return c
 }
 
-func (c *cluster) check(err error) {
+func (c *tableCluster) check(err error) {
 	c.t.Helper()
 	if err != nil {
 		c.t.Fatal(err)
 	}
 }
 
-func (c *cluster) run(names ...string) {
+func (c *tableCluster) run(names ...string) {
 	c.t.Helper()
 	for _, name := range names {
 		c.check(c.broker.Jobs.RunOnce(name))
@@ -94,9 +91,9 @@ func (c *cluster) run(names ...string) {
 }
 
 // enable returns when the table exists, or does not.
-func (c *cluster) enable(on bool) {
+func (c *tableCluster) enable(on bool) {
 	_, err := kadm.NewClient(c.client).AlterTopicConfigs(c.t.Context(),
-		[]kadm.AlterConfig{{Name: config.TableEnable, Value: new(fmt.Sprint(on))}}, topic)
+		[]kadm.AlterConfig{{Name: config.TableEnable, Value: new(fmt.Sprint(on))}}, tableTopic)
 	c.check(err)
 	testwait.Until(c.t, time.Minute, "the setting", func() bool {
 		c.run("table-commit")
@@ -106,7 +103,7 @@ func (c *cluster) enable(on bool) {
 }
 
 // produce writes records whose values are their keys.
-func (c *cluster) produce(partition int32, keys ...string) {
+func (c *tableCluster) produce(partition int32, keys ...string) {
 	var records []*kgo.Record
 	for _, key := range keys {
 		records = append(records, &kgo.Record{Partition: partition, Key: []byte(key), Value: []byte(key)})
@@ -115,20 +112,20 @@ func (c *cluster) produce(partition int32, keys ...string) {
 }
 
 // add commits a file.
-func (c *cluster) add(partition int32, keys ...string) {
+func (c *tableCluster) add(partition int32, keys ...string) {
 	c.produce(partition, keys...)
 	c.Update(c.t, c.broker.Jobs)
 }
 
-func (c *cluster) deleteRecords(below int64) {
+func (c *tableCluster) deleteRecords(below int64) {
 	var offsets kadm.Offsets
-	offsets.AddOffset(topic, 0, below, -1)
+	offsets.AddOffset(tableTopic, 0, below, -1)
 	deleted, err := kadm.NewClient(c.client).DeleteRecords(c.t.Context(), offsets)
 	c.check(errors.Join(err, deleted.Error()))
 }
 
 // rows returns them as PARTITION/OFFSET:KEY.
-func (c *cluster) rows() string {
+func (c *tableCluster) rows() string {
 	var rows []string
 	for _, r := range c.Rows(c.t) {
 		rows = append(rows, fmt.Sprintf("%d/%d:%s", r["kafka_partition"], r["kafka_offset"], r["kafka_key"]))
@@ -137,42 +134,42 @@ func (c *cluster) rows() string {
 	return strings.Join(rows, " ")
 }
 
-func (c *cluster) wantRows(want string) {
+func (c *tableCluster) wantRows(want string) {
 	c.t.Helper()
 	if c.Update(c.t, c.broker.Jobs); c.rows() != want {
 		c.t.Fatalf("the table has %s, want %s", c.rows(), want)
 	}
 }
 
-func (c *cluster) table() table.Table {
+func (c *tableCluster) table() table.Table {
 	t, err := c.Store.Get(c.t.Context(), table.Table{Topic: c.Topic})
 	c.check(err)
 	return t
 }
 
 // files returns the keys of the data files in a state, the oldest first.
-func (c *cluster) files(state table.State) []string {
+func (c *tableCluster) files(state table.State) []string {
 	return testpg.Value[[]string](c.t, c.sql, `SELECT array_agg(key ORDER BY added) FROM iceberg_object
 		WHERE state = $1 AND partitions IS NOT NULL`, int(state))
 }
 
-func (c *cluster) read(body io.ReadCloser, err error) []byte {
+func (c *tableCluster) read(body io.ReadCloser, err error) []byte {
 	c.check(err)
 	data, err := io.ReadAll(body)
 	c.check(errors.Join(err, body.Close()))
 	return data
 }
 
-func (c *cluster) get(key string) []byte { return c.read(c.Bucket.Get(c.t.Context(), key, 0, -1)) }
+func (c *tableCluster) get(key string) []byte { return c.read(c.Bucket.Get(c.t.Context(), key, 0, -1)) }
 
-func (c *cluster) put(key string, data []byte) {
+func (c *tableCluster) put(key string, data []byte) {
 	c.check(c.Bucket.Delete(c.t.Context(), []string{key}))
 	c.check(c.Bucket.Put(c.t.Context(), key, bytes.NewReader(data), tiering.PutOptions{Size: int64(len(data)),
 		CRC32C: crc32.Checksum(data, crc32.MakeTable(crc32.Castagnoli))}))
 }
 
 // holders decodes every version of every object, and returns the keys of those that have text.
-func (c *cluster) holders(text string) (keys []string) {
+func (c *tableCluster) holders(text string) (keys []string) {
 	bucket, _ := c.Bucket.(tiering.VersionStore)
 	versions, err := bucket.ListVersions(c.t.Context(), "")
 	c.check(err)

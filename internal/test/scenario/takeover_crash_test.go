@@ -1,4 +1,4 @@
-package takeover_test
+package scenario
 
 import (
 	"bytes"
@@ -28,7 +28,7 @@ import (
 	_ "varve/tiering/s3"
 )
 
-var strict = []string{"varve.replication.path=bucket", "varve.replication.fallback=none"}
+var strictSettings = []string{"varve.replication.path=bucket", "varve.replication.fallback=none"}
 
 // A lateStore can hold back the tail objects of broker 1.
 type lateStore struct {
@@ -58,7 +58,7 @@ func (s *lateStore) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 }
 
 // cutOff takes broker 1 from Postgres, and waits until nobody counts it as live. It goes on running.
-func (c cluster) cutOff() {
+func (c takeoverCluster) cutOff() {
 	c.t.Helper()
 	c.Metadata(1).Cut(testcluster.Silent)
 	c.t.Cleanup(c.Metadata(1).Heal)
@@ -66,7 +66,7 @@ func (c cluster) cutOff() {
 }
 
 // clientOf returns a client that reaches only broker id, whatever the metadata says.
-func (c cluster) clientOf(id int, options ...kgo.Opt) *kgo.Client {
+func (c takeoverCluster) clientOf(id int, options ...kgo.Opt) *kgo.Client {
 	return c.client(append(options, kgo.Dialer(func(ctx context.Context, network, _ string) (net.Conn, error) {
 		return new(net.Dialer).DialContext(ctx, network, c.Listener(id).Target())
 	}))...)
@@ -75,11 +75,11 @@ func (c cluster) clientOf(id int, options ...kgo.Opt) *kgo.Client {
 func TestAReplacedLeaderAcknowledgesNothing(t *testing.T) {
 	testenv.CI(t)
 	store := newLateStore(buckettest.Kind{Conditions: true})
-	c := start(t, testcluster.Proxies(), testcluster.MockBucket(store))
+	c := startTakeoverCluster(t, testcluster.Proxies(), testcluster.MockBucket(store))
 	release := sync.OnceFunc(func() { close(store.release) })
 	t.Cleanup(release)
-	c.create("events", 1, 1, strict...)
-	old := c.clientOf(1, kgo.DisableIdempotentWrite(), kgo.ProduceRequestTimeout(patience))
+	c.create("events", 1, 1, strictSettings...)
+	old := c.clientOf(1, kgo.DisableIdempotentWrite(), kgo.ProduceRequestTimeout(takeoverTimeout))
 	c.produce(old, "events", "before")
 	c.Add(t)
 
@@ -108,8 +108,8 @@ func TestAReplacedLeaderAcknowledgesNothing(t *testing.T) {
 
 func TestATakeoverAfterACrashNoticesALostTailObject(t *testing.T) {
 	testenv.CI(t)
-	c := start(t, testcluster.Proxies())
-	c.create("events", 1, 1, strict...)
+	c := startTakeoverCluster(t, testcluster.Proxies())
+	c.create("events", 1, 1, strictSettings...)
 	c.produce(c.client(), "events", "lost", "b")
 	c.Add(t)
 
@@ -137,8 +137,8 @@ func TestATakeoverAfterACrashNoticesALostTailObject(t *testing.T) {
 // The operator brings the old log back, and not the object. Nothing but that disk would have its records.
 func TestARebuildShipsAgainWhatTheTailHasLost(t *testing.T) {
 	testenv.CI(t)
-	c := start(t)
-	c.create("events", 1, 1, strict...)
+	c := startTakeoverCluster(t)
+	c.create("events", 1, 1, strictSettings...)
 	c.produce(c.client(), "events", "a", "b")
 	c.StopAll(t)
 	c.check(os.RemoveAll(filepath.Join(c.BucketDir(), "tail")))
@@ -155,8 +155,8 @@ func TestARebuildShipsAgainWhatTheTailHasLost(t *testing.T) {
 
 func TestTheBucketCorrectsATruncatedLog(t *testing.T) {
 	testenv.CI(t)
-	c := start(t)
-	c.create("events", 1, 1, strict...)
+	c := startTakeoverCluster(t)
+	c.create("events", 1, 1, strictSettings...)
 	c.produce(c.client(), "events", "a", "b")
 	c.StopAll(t)
 	c.check(os.Truncate(filepath.Join(c.LogDir(1), "events-0", "00000000000000000000.log"), 0))
@@ -168,7 +168,7 @@ func TestTheBucketCorrectsATruncatedLog(t *testing.T) {
 
 func TestAFallbackTakesTheBucketOutOfTheISRFirst(t *testing.T) {
 	testenv.CI(t)
-	c := start(t)
+	c := startTakeoverCluster(t)
 	c.create("events", 1, 1, "varve.replication.path=bucket")
 	c.produce(c.client(), "events", "in the bucket")
 	c.await(1, "partition WHERE bucket_in_sync")
@@ -182,8 +182,8 @@ func TestAFallbackTakesTheBucketOutOfTheISRFirst(t *testing.T) {
 
 func TestWithoutIfNoneMatchACrashWaitsForAnOperator(t *testing.T) {
 	testenv.All(t)
-	c := start(t, testcluster.Proxies(), testcluster.MockBucket(buckettest.Kind{}.NewStore()))
-	c.create("events", 1, 1, strict...)
+	c := startTakeoverCluster(t, testcluster.Proxies(), testcluster.MockBucket(buckettest.Kind{}.NewStore()))
+	c.create("events", 1, 1, strictSettings...)
 	c.produce(c.client(), "events", "a")
 	c.Add(t)
 	c.cutOff()
@@ -194,8 +194,8 @@ func TestWithoutIfNoneMatchACrashWaitsForAnOperator(t *testing.T) {
 // Postgres has lost a takeover that no broker remembers.
 func TestAFenceFromALostHistoryDoesNotStopWritesForEver(t *testing.T) {
 	testenv.All(t)
-	c := start(t)
-	c.create("events", 1, 1, strict...)
+	c := startTakeoverCluster(t)
+	c.create("events", 1, 1, strictSettings...)
 	b, err := file.Open(c.ctx, &url.URL{Scheme: "file", Path: c.BucketDir()})
 	c.check(err)
 	c.check(fence.NewChain(b, uuid.Nil).Raise(c.ctx, 1<<40))

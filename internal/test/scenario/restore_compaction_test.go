@@ -1,4 +1,4 @@
-package restore_test
+package scenario
 
 import (
 	"bytes"
@@ -27,16 +27,16 @@ import (
 	"varve/tiering"
 )
 
-// A stateCluster has the compacted topic "state" on its first broker. Each upload seals the active segment.
-type stateCluster struct {
+// A compactedCluster has the compacted topic "state" on its first broker. Each upload seals the active segment.
+type compactedCluster struct {
 	pipeline
 	producer *kgo.Client // transactional
 }
 
-func startState(t *testing.T, options ...testcluster.ClusterOption) *stateCluster {
+func startCompactedCluster(t *testing.T, options ...testcluster.ClusterOption) *compactedCluster {
 	testenv.CI(t)
 	t.Parallel()
-	c := &stateCluster{pipeline: pipeline{t: t, Cluster: testcluster.New(t, inprocess.Run(), testcluster.Brokers(1),
+	c := &compactedCluster{pipeline: pipeline{t: t, Cluster: testcluster.New(t, inprocess.Run(), testcluster.Brokers(1),
 		testcluster.ManualJobs(), testcluster.Options(options...), testcluster.Settings("log.cleanup.policy=compact",
 			"log.cleaner.min.cleanable.ratio=0", "log.cleaner.delete.retention.ms=1"))}}
 	c.client = c.newClient()
@@ -46,7 +46,7 @@ func startState(t *testing.T, options ...testcluster.ClusterOption) *stateCluste
 	return c
 }
 
-func (c *stateCluster) set(name, value string) {
+func (c *compactedCluster) set(name, value string) {
 	c.t.Helper()
 	altered, err := kadm.NewClient(c.client).AlterTopicConfigs(c.t.Context(),
 		[]kadm.AlterConfig{{Name: name, Value: &value}}, "state")
@@ -55,7 +55,7 @@ func (c *stateCluster) set(name, value string) {
 }
 
 // put writes words of the form key=value. One without a value deletes its key.
-func (c *stateCluster) put(client *kgo.Client, words string) {
+func (c *compactedCluster) put(client *kgo.Client, words string) {
 	c.t.Helper()
 	for word := range strings.FieldsSeq(words) {
 		key, value, hasValue := strings.Cut(word, "=")
@@ -67,14 +67,14 @@ func (c *stateCluster) put(client *kgo.Client, words string) {
 	}
 }
 
-func (c *stateCluster) begin(words string) {
+func (c *compactedCluster) begin(words string) {
 	c.t.Helper()
 	c.must(nil, c.producer.BeginTransaction())
 	c.put(c.producer, words)
 }
 
 // end waits for the marker.
-func (c *stateCluster) end(how kgo.TransactionEndTry) {
+func (c *compactedCluster) end(how kgo.TransactionEndTry) {
 	c.t.Helper()
 	c.must(nil, c.producer.EndTransaction(c.t.Context(), how))
 	testcluster.Eventually(c.t, time.Minute, func() error {
@@ -86,7 +86,7 @@ func (c *stateCluster) end(how kgo.TransactionEndTry) {
 	})
 }
 
-func (c *stateCluster) logEnd() int64 {
+func (c *compactedCluster) logEnd() int64 {
 	c.t.Helper()
 	ends, err := kadm.NewClient(c.client).ListEndOffsets(c.t.Context(), "state")
 	c.must(nil, errors.Join(err, ends.Error()))
@@ -94,7 +94,7 @@ func (c *stateCluster) logEnd() int64 {
 }
 
 // withStore calls f with the cluster's database, and the partition of "state".
-func (c *stateCluster) withStore(f func(*postgres.Store, *metadata.Partition)) {
+func (c *compactedCluster) withStore(f func(*postgres.Store, *metadata.Partition)) {
 	c.t.Helper()
 	store, err := postgres.Open(c.t.Context(), postgres.Config{URL: c.DatabaseURL()})
 	c.must(nil, err)
@@ -104,7 +104,7 @@ func (c *stateCluster) withStore(f func(*postgres.Store, *metadata.Partition)) {
 	f(store, im.ByName["state"].Partitions[0])
 }
 
-func (c *stateCluster) live() (rows []metadata.RemoteSegment) {
+func (c *compactedCluster) live() (rows []metadata.RemoteSegment) {
 	c.t.Helper()
 	c.withStore(func(store *postgres.Store, p *metadata.Partition) {
 		var err error
@@ -115,7 +115,7 @@ func (c *stateCluster) live() (rows []metadata.RemoteSegment) {
 }
 
 // await runs jobs of the first broker until the live segments are as wanted.
-func (c *stateCluster) await(what string, isWanted func([]metadata.RemoteSegment) bool, jobs ...string) {
+func (c *compactedCluster) await(what string, isWanted func([]metadata.RemoteSegment) bool, jobs ...string) {
 	c.t.Helper()
 	testcluster.Eventually(c.t, 20*time.Second, func() error {
 		var failed error
@@ -131,7 +131,7 @@ func (c *stateCluster) await(what string, isWanted func([]metadata.RemoteSegment
 
 // upload returns when the bucket has all records written so far. The log may grow meanwhile: after a restore the
 // coordinator writes abort markers in the background.
-func (c *stateCluster) upload() {
+func (c *compactedCluster) upload() {
 	c.t.Helper()
 	end := c.logEnd()
 	c.await("upload", func(rows []metadata.RemoteSegment) bool {
@@ -140,7 +140,7 @@ func (c *stateCluster) upload() {
 }
 
 // compact returns when a pass has looked at all records written so far, and has changed the first segment.
-func (c *stateCluster) compact() {
+func (c *compactedCluster) compact() {
 	c.t.Helper()
 	end := c.logEnd()
 	c.upload()
@@ -149,7 +149,7 @@ func (c *stateCluster) compact() {
 }
 
 // run fails the test unless a command ends as expected, and says all of want.
-func (c *stateCluster) run(succeeds bool, line string, want ...string) {
+func (c *compactedCluster) run(succeeds bool, line string, want ...string) {
 	c.t.Helper()
 	var said bytes.Buffer
 	status := cli.Run(c.t.Context(), strings.Fields(line+" --config "+c.ConfigFile(1)),
@@ -161,7 +161,7 @@ func (c *stateCluster) run(succeeds bool, line string, want ...string) {
 }
 
 // restoreFrom loses all but the bucket as it is now. If backups is a directory, only its backups are left.
-func (c *stateCluster) restoreFrom(backups string, succeeds bool, want ...string) {
+func (c *compactedCluster) restoreFrom(backups string, succeeds bool, want ...string) {
 	c.t.Helper()
 	t, saved := c.t, c.copyOf(c.BucketDir())
 	c.producer.Close()
@@ -181,14 +181,14 @@ func (c *stateCluster) restoreFrom(backups string, succeeds bool, want ...string
 	c.client = c.newClient()
 }
 
-func (c *stateCluster) copyOf(dir string) string {
+func (c *compactedCluster) copyOf(dir string) string {
 	saved := filepath.Join(c.t.TempDir(), "copy")
 	c.must(nil, os.CopyFS(saved, os.DirFS(dir)))
 	return saved
 }
 
 // wantState replays the committed records. want has the keys in order.
-func (c *stateCluster) wantState(want string) {
+func (c *compactedCluster) wantState(want string) {
 	c.t.Helper()
 	ctx, cancel := context.WithTimeout(c.t.Context(), 30*time.Second)
 	defer cancel()
@@ -214,12 +214,14 @@ func (c *stateCluster) wantState(want string) {
 	}
 }
 
-func (c *stateCluster) remove(key string) { c.must(nil, os.Remove(filepath.Join(c.BucketDir(), key))) }
+func (c *compactedCluster) remove(key string) {
+	c.must(nil, os.Remove(filepath.Join(c.BucketDir(), key)))
+}
 
 // TestARestoreFromBeforeTheHandover: the backup is of feature level 4, and has the copy of a compacted log. That is
 // handed over, passes remove values and their tombstones, and all replaced objects are deleted.
 func TestARestoreFromBeforeTheHandover(t *testing.T) {
-	c := startState(t, testcluster.FeatureLevel(feature.Takeover))
+	c := startCompactedCluster(t, testcluster.FeatureLevel(feature.Takeover))
 	c.put(c.client, "kept=1 deleted=1 changed=1 late=1")
 	c.upload()
 	c.begin("deleted changed=2")
@@ -262,7 +264,7 @@ func TestARestoreFromBeforeTheHandover(t *testing.T) {
 
 // TestADamagedResult: it gets its inputs back. Once these are deleted, it is a loss of keys.
 func TestADamagedResult(t *testing.T) {
-	c := startState(t)
+	c := startCompactedCluster(t)
 	c.put(c.client, "kept=1 deleted=1 changed=1")
 	c.upload()
 	c.put(c.client, "deleted changed=2")
@@ -285,7 +287,7 @@ func TestADamagedResult(t *testing.T) {
 // TestALostIndexOfAResult: a transaction was open at the end of the segment before, and compaction has removed its
 // records and its marker. It must not be open behind the new index.
 func TestALostIndexOfAResult(t *testing.T) {
-	c := startState(t, testcluster.Set("log.segment.bytes", "1048576"))
+	c := startCompactedCluster(t, testcluster.Set("log.segment.bytes", "1048576"))
 	c.set("segment.bytes", "1048576")
 	large := strings.Repeat("x", 600_000)
 	c.set("compression.type", "uncompressed")
@@ -317,7 +319,7 @@ func TestALostIndexOfAResult(t *testing.T) {
 // TestARestoreKeepsCommitsThatCompactionHasReliedOn: the other partition of the transaction has shipped nothing. An
 // abort would leave the key without any value.
 func TestARestoreKeepsCommitsThatCompactionHasReliedOn(t *testing.T) {
-	c := startState(t, testcluster.Brokers(2))
+	c := startCompactedCluster(t, testcluster.Brokers(2))
 	c.create("debits", 2, "cleanup.policy", "delete")
 	c.put(c.client, "changed=1")
 	c.write(c.client, "debits", 0)
@@ -334,14 +336,15 @@ func TestARestoreKeepsCommitsThatCompactionHasReliedOn(t *testing.T) {
 
 // TestACloneCopiesCompactedPartitions: the source compacts and deletes the segments that the clone began with.
 func TestACloneCopiesCompactedPartitions(t *testing.T) {
-	source := startState(t)
+	source := startCompactedCluster(t)
 	source.put(source.client, "kept=1 deleted=1")
 	source.upload()
 	source.RunJobs(t, "backup")
 	shared := source.live()[0]
 
-	clone := &stateCluster{pipeline: pipeline{t: t, Cluster: testcluster.New(t, inprocess.Run(), testcluster.Brokers(1),
-		testcluster.ManualJobs(), testcluster.Stopped(), testcluster.Set(buckets.SourceSetting, source.BucketURL()))}}
+	clone := &compactedCluster{pipeline: pipeline{t: t, Cluster: testcluster.New(t, inprocess.Run(),
+		testcluster.Brokers(1), testcluster.ManualJobs(), testcluster.Stopped(),
+		testcluster.Set(buckets.SourceSetting, source.BucketURL()))}}
 	clone.run(true, "restore --clone")
 	clone.StartAll(t)
 	clone.client = clone.newClient()
