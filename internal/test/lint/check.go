@@ -47,7 +47,6 @@ func Check(fsys fs.FS, names []string) ([]Finding, error) {
 		case path.Ext(name) == ".md":
 			all = append(all, checkLinks(fsys, name, string(data))...)
 			all = append(all, checkTables(name, string(data))...)
-			all = append(all, checkLevels(name, string(data))...)
 		case hasQueries(name):
 			found, err := checkQueries(fsys, name, data)
 			if err != nil {

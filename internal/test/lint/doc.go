@@ -6,9 +6,9 @@
 //     dashboards ask for metrics that exist.
 //   - Text: links lead somewhere, and nothing names a machine's path, a registry, or a document
 //     that a reader cannot open.
-//   - The manual: its index has every page, its tables have headings, task pages leave feature levels to the
-//     reference, and pages that code names exist.
+//   - The manual: its index has every page, its tables have headings, and pages that code names exist.
 //   - Tests wait for events and do not sleep.
+//   - A package's tests have Go compile few of its dependents again, and few link a broker (CheckTestBuilds).
 //   - The header of a new if statement hides no effect (CheckIfHeaders). This rule has no exceptions.
 //   - go.mod has neither exclude nor replace.
 //

@@ -4,7 +4,6 @@ import (
 	"io/fs"
 	"path"
 	"regexp"
-	"slices"
 	"strings"
 )
 
@@ -15,15 +14,7 @@ var (
 	// pageName matches a page of the manual in a message or comment, but not in a longer path or URL.
 	pageName = regexp.MustCompile(`(?:^|[^\w/])(docs/[\w/-]+\.md(?:#[\w-]+)?)`)
 	emptyRow = regexp.MustCompile(`^\|( *\|)+$`)
-
-	// levelWords also matches across a line break, but not the anchor of a link.
-	levelWords = regexp.MustCompile(`(?i)feature\s+levels?\b`)
-	// fencedBlock matches code, or the output of a command.
-	fencedBlock = regexp.MustCompile("(?ms)^```.*?^```")
 )
-
-// mayNameLevels has the pages directly below docs that are about versions, or are references.
-var mayNameLevels = []string{"docs/upgrade.md", "docs/configuration.md", "docs/metrics.md", "docs/apis.md"}
 
 // checkIndex returns the pages among names to which the index has no link.
 func checkIndex(index string, names []string) []Finding {
@@ -54,26 +45,6 @@ func checkTables(name, text string) []Finding {
 			out = append(out, Finding{File: name, Line: i + 1, Rule: manual,
 				What: "give the table headings, or make it a list"})
 		}
-	}
-	return out
-}
-
-// checkLevels returns where a task page or a tutorial speaks of feature levels, which a new cluster's users never meet.
-func checkLevels(name, text string) []Finding {
-	isTask := path.Dir(name) == "docs" || path.Dir(name) == "docs/tutorials"
-	if !isTask || slices.Contains(mayNameLevels, name) {
-		return nil
-	}
-
-	// The line breaks of blocks stay, so that lines keep their numbers.
-	prose := fencedBlock.ReplaceAllStringFunc(text, func(block string) string {
-		return strings.Repeat("\n", strings.Count(block, "\n"))
-	})
-
-	var out []Finding
-	for _, match := range levelWords.FindAllStringIndex(prose, -1) {
-		out = append(out, Finding{File: name, Line: 1 + strings.Count(prose[:match[0]], "\n"), Rule: manual,
-			What: "describe the newest feature level, and move what differs below it to docs/reference/versions.md"})
 	}
 	return out
 }

@@ -35,27 +35,3 @@ func TestManual(t *testing.T) {
 		})
 	}
 }
-
-func TestFeatureLevelsStayOutOfTaskPages(t *testing.T) {
-	t.Parallel()
-	const output = "```text\nfeature level: 5\n```\n"
-	for _, c := range []struct {
-		name, file, text string
-		line             int // 0: nothing is found
-	}{
-		{"a task page", "docs/queues.md", "# Queues\n\nThey need feature level 3.\n", 3},
-		{"a line break", "docs/tutorials/a.md", "Feature\nlevels differ.\n", 1},
-		{"between outputs", "docs/queues.md", output + "The feature level.\n" + output, 4},
-		{"a link", "docs/queues.md", "[Versions](reference/versions.md#feature-levels)\n", 0},
-		{"the page on upgrades", "docs/upgrade.md", "Raise the feature level.\n", 0},
-		{"the reference", "docs/reference/versions.md", "## Feature levels\n", 0},
-	} {
-		t.Run(c.name, func(t *testing.T) {
-			t.Parallel()
-			found := checkLevels(c.file, c.text)
-			if len(found) != min(c.line, 1) || c.line > 0 && found[0].Line != c.line {
-				t.Errorf("found %v, want line %d", found, c.line)
-			}
-		})
-	}
-}

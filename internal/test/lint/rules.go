@@ -22,6 +22,7 @@ const (
 	manual       = "manual"
 	query        = "query"
 	ifHeader     = "if-header"
+	testBuild    = "test-build"
 )
 
 // machinePaths begin paths that exist on one machine only; registryHosts serve packages: a build
