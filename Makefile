@@ -14,8 +14,16 @@ GO_TEST = AWS_EC2_METADATA_DISABLED=true $(GOTESTSUM) --format $(if $(filter -v,
 # the brokers' own timeouts expire.
 PARALLEL = -p $$(($$(getconf _NPROCESSORS_ONLN) + 1)) -parallel 4
 
-# The longest packages begin first.
-PACKAGES = ./internal/test/scenario ./server ./tiering ./... ./testdata/flights
+# Go compiles and links a binary for each package, however quick its tests are. So make test has a fixed list: the
+# scenarios of every feature, and the data path.
+CORE = ./internal/test/scenario ./server ./tiering ./backup ./commitlog/... ./replica/... ./ingest ./fetch ./metadata \
+  ./membership ./coordinator/... ./tiering/internal/... ./tiering/cache ./tiering/file
+PACKAGES = ./...
+test: PACKAGES = $(CORE)
+
+# What ./... stands for. The longest packages begin first, and so do those that mostly wait.
+ALL = ./internal/test/scenario ./tiering/s3 ./tiering/minio ./server ./tiering ./... ./testdata/flights
+SELECTED = $(patsubst ./...,$(ALL),$(PACKAGES))
 
 .NOTPARALLEL:
 .PHONY: run build packages help lint test test-all test-race test-long test-sql test-e2e test-bench fuzz
@@ -49,7 +57,7 @@ apidiff:
 	.ci/apidiff
 
 vet:
-	go vet $(PACKAGES)
+	go vet $(SELECTED)
 	go vet -tags e2e ./e2e/...
 	go run github.com/rhysd/actionlint/cmd/actionlint@v1.7.12
 	go vet -C .ci/apicompare ./...
@@ -57,19 +65,19 @@ vet:
 staticcheck:
 	go run honnef.co/go/tools/cmd/staticcheck@v0.8.2 ./...
 
-test: $(GOTESTSUM) ## logic, simulations, SQL and in-process brokers; needs only Go. FLAGS=-count=1 repeats what has passed
-	$(GO_TEST) $(PARALLEL) -short $(PACKAGES) $(FLAGS)
+test: $(GOTESTSUM) ## the data path and a scenario of every feature; needs only Go. PACKAGES=./... for every package
+	$(GO_TEST) $(PARALLEL) -short $(SELECTED) $(FLAGS)
 
 test-all: ## everything, in parts; it continues after an interruption. PARTS="lint e2e-wire" for some, PARTS=--list
 	.ci/test-all $(PARTS)
 
 RACE_LEVEL ?= ci
 
-test-race: $(GOTESTSUM) ## the tests of make test and of CI, with the race detector; RACE_LEVEL= for those of make test alone
-	CGO_ENABLED=1 VARVE_TEST_LEVEL=$(RACE_LEVEL) $(GO_TEST) -parallel 4 -count=1 -short -race $(PACKAGES) $(FLAGS)
+test-race: $(GOTESTSUM) ## every package at the level of CI, with the race detector; RACE_LEVEL= for the level of make test
+	CGO_ENABLED=1 VARVE_TEST_LEVEL=$(RACE_LEVEL) $(GO_TEST) -parallel 4 -count=1 -short -race $(SELECTED) $(FLAGS)
 
 test-long: $(GOTESTSUM) ## all tests but the end-to-end ones, in their long forms, with MinIO
-	$(GO_TEST) -parallel 4 -count=1 $(PACKAGES) $(FLAGS)
+	$(GO_TEST) -parallel 4 -count=1 $(SELECTED) $(FLAGS)
 
 test-sql: $(GOTESTSUM) ## the SQL tests on the oldest and the newest Postgres
 	testdata/postgres/postgres.sh install

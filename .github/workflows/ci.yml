@@ -7,8 +7,12 @@ permissions: {contents: read}
 
 jobs:
   test:
+    if: github.event_name != 'schedule'
+    strategy:
+      fail-fast: false
+      matrix: {steps: [tests, lint, sql race, end-to-end]}
     runs-on: ubuntu-latest
-    timeout-minutes: 360
+    timeout-minutes: 90
     # The scripts install Debian's packages, and the tests of ours make namespaces and mounts.
     container: {image: 'golang:1.26-bookworm', options: --privileged --init}
     steps:
@@ -16,10 +20,27 @@ jobs:
         with: {fetch-depth: 0, persist-credentials: false} # tests build the earlier releases
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - uses: mamba-org/setup-micromamba@v2
-      - if: github.event_name != 'schedule'
-        run: .ci/run
-      - if: github.event_name == 'schedule'
-        run: .ci/install && .ci/nightly
+      - uses: actions/cache@v4
+        with:
+          path: |
+            ~/.cache
+            /go/pkg/mod
+          # A cache never changes, so each commit saves its own, and begins with the newest.
+          key: ${{ matrix.steps }}-${{ hashFiles('go.sum') }}-${{ github.sha }}
+          restore-keys: ${{ matrix.steps }}-${{ hashFiles('go.sum') }}-
+      - run: .ci/run ${{ matrix.steps }}
+
+  nightly:
+    if: github.event_name == 'schedule'
+    runs-on: ubuntu-latest
+    timeout-minutes: 360
+    container: {image: 'golang:1.26-bookworm', options: --privileged --init}
+    steps:
+      - uses: actions/checkout@v4
+        with: {fetch-depth: 0, persist-credentials: false}
+      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - uses: mamba-org/setup-micromamba@v2
+      - run: .ci/install && .ci/nightly
         env: {NIGHTLY_SIMULATE: 20m} # a job may take six hours
 
   vulnerabilities:
