@@ -29,7 +29,13 @@ func newScriptRepository(t *testing.T) scriptRepository {
 	r := scriptRepository{t, t.TempDir()}
 	r.write(".ci/test-all", string(script))
 	r.write(".gitignore", "/bin/\n")
-	r.write("e2e/cluster/x_test.go", "func TestA(\nfunc TestB(\nfunc TestC(\nfunc TestD(\n")
+	r.write("go.mod", "module varve\n")
+	r.write("cmd/varve/main.go", "package main\nimport _ \"varve/console\"\n")
+	r.write("console/console.go", "package console\n")
+	r.write("bench/main.go", "package main\n")
+	r.write("internal/store/db/db_test.go", "package db\nimport _ \"varve/internal/test/testpg\"\n")
+	r.write("internal/test/testpg/testpg.go", "package testpg\n")
+	r.write("e2e/cluster/x_test.go", "package cluster\nfunc TestA(\nfunc TestB(\nfunc TestC(\nfunc TestD(\n")
 	r.write("bin/functions",
 		`make() { echo "make $*"; [[ $1 != "${INTERRUPT:-}" ]] || kill $$; [[ $1 != "${FAIL:-}" ]]; }`)
 	r.run(0, "git init -q && git add . && git -c user.name=test -c user.email=test@example.com commit -qm test")
@@ -49,7 +55,8 @@ func (r scriptRepository) run(status int, line string) (calls string) {
 	r.t.Helper()
 	cmd := exec.Command("sh", "-c", line)
 	cmd.Dir = r.dir
-	cmd.Env = []string{"PATH=" + os.Getenv("PATH"), "BASH_ENV=bin/functions"}
+	cmd.Env = []string{"PATH=" + os.Getenv("PATH"), "BASH_ENV=bin/functions", "GOCACHE=" + filepath.Join(r.dir, "bin"),
+		"GOPATH=" + filepath.Join(r.dir, "bin")}
 	out, err := cmd.CombinedOutput()
 	if cmd.ProcessState.ExitCode() != status {
 		r.t.Fatalf("%s: %v, want status %d\n%s", line, err, status, out)
@@ -78,9 +85,17 @@ func TestTestAllContinues(t *testing.T) {
 		{"", 0, "test-sql\n"},
 		{"", 0, ""},
 		{"touch untracked.go;", 0, all},
-		{"touch e2e/cluster/y_test.go;", 0, "-k lint\n"},
-		{"mkdir -p internal/store/db; touch internal/store/db/db_test.go;", 0, "-k lint\ntest-sql\n"},
-		{"touch e2e/cluster/differences.txt;", 0, all},
+		{"echo package cluster >e2e/cluster/y_test.go;", 0, "-k lint\n"},
+		{"echo >>internal/store/db/db_test.go;", 0, "-k lint\ntest-sql\n"},
+		{"echo >>internal/test/testpg/testpg.go;", 0, "-k lint\ntest-sql\n"},
+		{"mkdir console/static; touch console/static/page.css;", 0, "-k lint\ntest-bench\n"},
+		{"touch e2e/cluster/differences.txt;", 0, "-k lint\n"},
+		{"mkdir testdata; touch testdata/differences.txt;", 0, all},
+		{"touch CHANGELOG.md;", 0, ""},
+		{"touch .ci/run;", 0, "-k lint\n"},
+		{"mkdir docs; touch docs/postgres.md;", 0, "-k lint\n"},
+		{"echo '// docs/postgres.md' >>internal/store/db/db_test.go;", 0, "-k lint\ntest-sql\n"},
+		{"echo >>docs/postgres.md;", 0, "-k lint\ntest-sql\n"},
 		{"perl -pi -e 's/echo 3 ;;/echo 4 ;;/' .ci/test-all;", 0, ""},
 		{"perl -pi -e 's/lint. make -k lint/$& && true/' .ci/test-all;", 0, all},
 		{"VARVE_TEST_SEED=2", 0, all},
