@@ -33,6 +33,12 @@ type Repairable interface {
 	CopyRecords(ctx context.Context, id metadata.BrokerID, from, to int64, w io.Writer) error
 }
 
+// A LedPartition is what a LeaderJob needs of a replica.Partition.
+type LedPartition interface {
+	Repairable
+	SetLogStart(offset int64) error
+}
+
 // localLog is the part of a partition that is on this broker's disk.
 type localLog interface {
 	Log() *commitlog.Log
@@ -50,7 +56,7 @@ type leadership interface {
 
 // Overtaken reports whether err is because p has another leader, or another leader epoch, or is
 // gone: nothing is wrong then.
-func Overtaken(p *replica.Partition, epoch int32, err error) bool {
+func Overtaken(p Partition, epoch int32, err error) bool {
 	return !p.Leading() || p.LeaderEpoch() != epoch || errors.Is(err, kerr.FencedLeaderEpoch) ||
 		errors.Is(err, kerr.UnknownTopicOrPartition)
 }

@@ -24,6 +24,7 @@ import (
 	"varve/internal/replication/bucketpath"
 	"varve/internal/replication/commits"
 	"varve/metadata"
+	"varve/replica"
 	"varve/tiering/internal/manifest"
 	"varve/tiering/internal/segment"
 	"varve/tiering/internal/tail"
@@ -46,6 +47,7 @@ type State struct {
 	Publisher *manifest.Publisher
 	Commits   *commits.Queue // may be nil
 	Tail      *tail.Writer   // nil in a cluster without tail objects
+	Runner    *Runner
 
 	// Unshipped reports whether tails have yet to ship offsets of a led partition below end. It may be nil.
 	Unshipped func(tp metadata.TopicPartition, end int64) bool
@@ -138,6 +140,7 @@ func NewState(cfg Config) *State {
 
 	s.Bucket = bucket.Of(cfg.Bucket).OwnedBy(cfg.Owner, s.Log)
 	s.Ownership = s.Bucket.Ownership()
+	s.Runner = &Runner{Led: s.led, Refused: cfg.Refused, Ownership: s.Ownership, Errors: s.Metrics.Errors, Log: s.Log}
 	s.Fences = fence.NewChain(s.Bucket, cfg.Owner.Restore)
 	s.GC = gc.Collector{Bucket: s.Bucket, LostCommits: cfg.Refused, CheckDatabase: cfg.CheckDatabase, Now: cfg.Now,
 		Grace: cfg.DeleteGrace}
@@ -201,6 +204,14 @@ func (s *State) NewAttempts(interval time.Duration) *Attempts {
 func (s *State) Leads(tp metadata.TopicPartition) bool {
 	p, err := s.Config.Partitions.Partition(tp)
 	return err == nil && p.Leading()
+}
+
+// led yields the partitions that are led here.
+func (s *State) led(yield func(LedPartition) bool) {
+	more := true
+	s.Config.Partitions.Each(func(p *replica.Partition) {
+		more = more && yield(p)
+	})
 }
 
 // EditOf returns an edit of p's segments that this broker makes as the leader in epoch epoch.
