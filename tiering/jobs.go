@@ -66,7 +66,7 @@ func (m *Manager) jobs() []jobs.Job {
 			return m.uploader.UploadPass(ctx, false)
 		}, Warning: "uploads fail and will be tried again", Recovery: "uploads go on"},
 		{Name: "repair-remote", Every: task, RunOnce: m.repairer.RemotePass},
-		{Name: "digest", Every: task, RunOnce: m.repairer.DigestPass},
+		{Name: "digest", Every: task, RunOnce: m.digester.DigestPass},
 		{Name: "merge", Every: retention, RunOnce: m.merger.MergePass},
 		// Small partitions do not wait for a pass over a large one.
 		{Name: "compact-small", Every: min(task, time.Second), RunOnce: m.compactor.CompactSmall,

@@ -47,6 +47,7 @@ type Manager struct {
 	merger    *merge.Merger
 	compactor *compact.Compactor
 	repairer  *repair.Repairer
+	digester  *repair.Digester
 	restorer  *rebuild.Restorer
 	gaps      *rebuild.GapCloser
 	pinner    atomic.Pointer[pin.Pinner] // nil without a disk cache
@@ -64,6 +65,7 @@ func New(cfg Config) *Manager {
 		compactor: compact.New(s), gaps: &rebuild.GapCloser{State: s}}
 	s.Disk.AddReclaimer(m.trimmer)
 	m.repairer = &repair.Repairer{State: s, KeepLastCopies: m.trimmer.KeepLastCopies}
+	m.digester = newDigester(s)
 	m.expediter = retention.NewExpediter(m.trimmer)
 	m.enforcer = retention.NewEnforcer(m.trimmer)
 	m.uploader = upload.NewUploader(s, m.repairer.RepairFromBucket, m.trimmer.UpdateFollower)

@@ -1,47 +1,63 @@
 package repair
 
 import (
-	"cmp"
 	"context"
 	"math"
 
-	"varve/internal/base/jobs"
-	"varve/metadata"
-	"varve/replica"
+	"github.com/google/uuid"
+
+	"varve/internal/bucket/objstore"
+	"varve/tiering/internal/manifest"
 	"varve/tiering/internal/segment"
+	"varve/tiering/internal/tier"
 )
 
-// DigestPass adds the digests that older brokers and restores have left out. It looks at a partition
-// once per leader epoch, because this broker's uploads have theirs. Calls must not overlap.
-func (r *Repairer) DigestPass(ctx context.Context) (failed error) {
-	if r.Config.Refused() {
-		return jobs.ErrSkipped
+// DigestConfig is what a Digester needs. All fields are required.
+type DigestConfig struct {
+	Runner   *tier.Runner
+	Attempts *tier.Attempts
+	Store    manifest.Digests
+	Bucket   objstore.Bucket
+	// Suspect has a segment repaired that could not be read.
+	Suspect func(segment uuid.UUID, problem error)
+}
+
+// A Digester adds the digests that older brokers and restores have left out.
+type Digester struct {
+	DigestConfig
+	job tier.LeaderJob[digestState]
+}
+
+type digestState struct{ complete bool }
+
+// NewDigester returns the Digester of a broker.
+func NewDigester(cfg DigestConfig) *Digester {
+	d := &Digester{DigestConfig: cfg}
+	// It only reads the bucket, so it need not own it.
+	d.job = tier.LeaderJob[digestState]{Runner: cfg.Runner, Name: "digest", Needs: tier.CurrentDatabase,
+		Attempts: cfg.Attempts, Wants: mayHaveSegments, Run: d.run}
+	return d
+}
+
+// DigestPass runs the job once. Calls must not overlap.
+func (d *Digester) DigestPass(ctx context.Context) error { return d.job.Pass(ctx) }
+
+func mayHaveSegments(p tier.LedPartition) bool { return p.Config().InBucket() && p.Offsets().End > 0 }
+
+func (d *Digester) run(ctx context.Context, p tier.LedPartition, _ int32, s *digestState) (err error) {
+	// This broker's uploads have their digests, so one look in each epoch is enough.
+	if s.complete {
+		return nil
 	}
-	checked := map[metadata.TopicPartition]int32{}
-	r.Config.Partitions.All(func(p *replica.Partition) {
-		epoch := p.LeaderEpoch()
-		if !p.Leading() || !p.Config().InBucket() || p.Offsets().End == 0 {
-			return
-		}
-		last, done := r.digestsChecked[p.Key()]
-		if !done || last != epoch {
-			var err error
-			done, err = r.addDigests(ctx, p)
-			failed = cmp.Or(failed, err)
-		}
-		if done {
-			checked[p.Key()] = epoch
-		}
-	})
-	r.digestsChecked = checked
-	return failed
+	s.complete, err = d.addDigests(ctx, p)
+	return err
 }
 
 // addDigests goes back only as far as a replica has the records: no other segment can be repaired.
 // done is false without an error if a replica that may have more has not responded.
-func (r *Repairer) addDigests(ctx context.Context, p *replica.Partition) (done bool, err error) {
+func (d *Digester) addDigests(ctx context.Context, p tier.Repairable) (done bool, err error) {
 	for end := int64(math.MaxInt64); ; {
-		row, err := r.Store.LastWithoutDigest(ctx, p.Key(), end)
+		row, err := d.Store.LastWithoutDigest(ctx, p.Key(), end)
 		if row == nil || err != nil {
 			return err == nil, err
 		}
@@ -51,13 +67,13 @@ func (r *Repairer) addDigests(ctx context.Context, p *replica.Partition) (done b
 			}
 		}
 
-		digest, err := segment.FetchDigest(ctx, r.Config.Bucket, row)
-		if segment.Damaged(ctx, r.Config.Bucket, row, err) {
-			r.Catalog.Suspects.Add(row.ID, err)
+		digest, err := segment.FetchDigest(ctx, d.Bucket, row)
+		if segment.Damaged(ctx, d.Bucket, row, err) {
+			d.Suspect(row.ID, err)
 			continue
 		}
 		if err == nil {
-			err = r.Store.SetDigest(ctx, row.ID, digest)
+			err = d.Store.SetDigest(ctx, row.ID, digest)
 		}
 		if err != nil {
 			return false, err

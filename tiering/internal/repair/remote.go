@@ -39,9 +39,8 @@ type Repairer struct {
 
 	awaited manifest.MissingObjects // segments with withdrawn bundles, which each pass looks for
 
-	digestsChecked map[metadata.TopicPartition]int32       // in which leader epoch; DigestPass's own
-	patchFailures  sync.Map                                // from patchKey to time.Time
-	sourceChecks   map[metadata.TopicPartition]sourceCheck // of a clone; RemotePass's own
+	patchFailures sync.Map                                // from patchKey to time.Time
+	sourceChecks  map[metadata.TopicPartition]sourceCheck // of a clone; RemotePass's own
 }
 
 // RemotePass uploads those segments again that are damaged and whose partitions are led here, one

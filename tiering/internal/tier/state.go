@@ -61,6 +61,9 @@ type State struct {
 	RemoteRepairs *Attempts // of damaged segments in the bucket
 	LocalRepairs  *Attempts // of damaged local segments, from other replicas
 
+	// The attempts of jobs that copy no records.
+	Digests *Attempts
+
 	LeaderSlots *jobs.Limit // of uploads; no merge begins while one waits
 	LowOnSpace  atomic.Bool // some log directory has too little space, and no local copies left
 	WakeUploads jobs.Signal // starts a pass of uploads before the task interval is over
@@ -134,6 +137,7 @@ func NewState(cfg Config) *State {
 	s.LocalRepairs = s.NewAttempts(cfg.TaskInterval)
 	s.Merges = s.NewAttempts(cfg.RetentionInterval)
 	s.Compactions = s.NewAttempts(cfg.TaskInterval)
+	s.Digests = s.NewAttempts(cfg.TaskInterval)
 	s.degradedLog.Interval = time.Minute
 	s.Deferral.Interval = max(cfg.TaskInterval, time.Second)
 	s.Removed.lag = cfg.StandbyLag
