@@ -8,7 +8,7 @@ import (
 	"varve/internal/base/diskspace"
 	"varve/internal/base/jobs"
 	"varve/internal/bucket/drain"
-	"varve/tiering/internal/rebuild"
+	"varve/tiering/internal/tier"
 )
 
 // Run works until ctx ends. Trimming, retention, uploads and sweeping go on beside each other: a
@@ -43,7 +43,7 @@ func (m *Manager) jobs() []jobs.Job {
 		}},
 		{Name: "retention", Every: retention, RunOnce: m.enforcer.RetainPass},
 		// Consumers that reach a gap wait until it is closed, so gaps are looked for more often.
-		{Name: "gaps", Every: min(task, rebuild.GapInterval), MaxBackoff: task, RunOnce: m.gaps.CloseGaps},
+		{Name: "gaps", Every: min(task, tier.GapInterval), MaxBackoff: task, RunOnce: m.gaps.CloseGaps},
 		{Name: "repair-local", Every: task, RunOnce: m.repairer.LocalPass},
 	}
 	if m.state.Config.Bucket == nil {

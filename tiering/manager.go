@@ -62,7 +62,7 @@ func New(cfg Config) *Manager {
 	s := tier.NewState(cfg)
 	m := &Manager{state: s, runner: jobs.NewRunner(jobs.Config{Logger: cfg.Logger, Registerer: cfg.Registerer}),
 		trimmer: retention.NewTrimmer(s), sweeper: &retention.Sweeper{State: s}, merger: merge.NewMerger(s),
-		compactor: compact.New(s), gaps: &rebuild.GapCloser{State: s}}
+		compactor: compact.New(s), gaps: newGapCloser(s)}
 	s.Disk.AddReclaimer(m.trimmer)
 	m.repairer = &repair.Repairer{State: s, KeepLastCopies: m.trimmer.KeepLastCopies}
 	m.digester = newDigester(s)

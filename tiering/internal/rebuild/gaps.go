@@ -4,17 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"time"
+	"log/slog"
 
-	"varve/internal/base/jobs"
 	"varve/metadata"
 	"varve/replica"
 	"varve/tiering/internal/manifest"
 	"varve/tiering/internal/tier"
 )
-
-// GapInterval is how often led logs are searched for gaps. Consumers that reach one wait meanwhile.
-const GapInterval = time.Second
 
 // gapOf returns the gap at the log start, or else the one between the bucket's end and the local
 // log. Without a gap, from equals to.
@@ -32,10 +28,44 @@ func gapOf(rows []metadata.RemoteSegment, o replica.Offsets) manifest.Gap {
 	return manifest.Gap{From: end, To: max(end, o.LocalStart)}
 }
 
+// GapStore is what a GapCloser needs of Postgres. internal/store/postgres documents the methods.
+type GapStore interface {
+	IsLossAccepted(ctx context.Context, tp metadata.TopicPartition, from, to int64) (bool, error)
+	RaiseLogStart(ctx context.Context, tp metadata.TopicPartition, self metadata.BrokerID, leaderEpoch int32,
+		offset int64) (int64, error)
+}
+
+// Losses has what a GapCloser shares with uploads. tier.State documents the methods.
+type Losses interface {
+	LeaveToOthers(ctx context.Context, p tier.Partition, lacks manifest.Gap) (left bool, err error)
+	RecordGap(ctx context.Context, tp metadata.TopicPartition, epoch int32, g manifest.Gap) error
+	IsRestorePending() bool
+}
+
+// GapConfig is what a GapCloser needs. All fields are required.
+type GapConfig struct {
+	Losses
+	Runner   *tier.Runner
+	Attempts *tier.Attempts
+	Self     metadata.BrokerID
+	Store    GapStore
+	Catalog  *manifest.Catalog
+	Log      *slog.Logger
+}
+
 // A GapCloser deals with offsets of led partitions that neither tier has, one pass at a time.
 type GapCloser struct {
-	*tier.State
-	gaps map[metadata.TopicPartition]foundGap // by the last search
+	GapConfig
+	job tier.LeaderJob[foundGap]
+}
+
+// NewGapCloser returns the GapCloser of a broker.
+func NewGapCloser(cfg GapConfig) *GapCloser {
+	c := &GapCloser{GapConfig: cfg}
+	// An older database may lack segments that the right one knows, which must not be given up.
+	c.job = tier.LeaderJob[foundGap]{Runner: cfg.Runner, Name: "gaps", Needs: tier.CurrentDatabase,
+		Attempts: cfg.Attempts, StopsAtFailure: true, Wants: mayHaveGap, Run: c.run}
+	return c
 }
 
 // foundGap is the gap that the last search has found in a partition.
@@ -46,45 +76,35 @@ type foundGap struct {
 }
 
 // CloseGaps deals with what is missing of the logs that are led here (closeGap).
-func (c *GapCloser) CloseGaps(ctx context.Context) (failed error) {
-	if c.Config.Refused() { // the right database may come back, and know segments there
-		return jobs.ErrSkipped
-	}
-	found := map[metadata.TopicPartition]foundGap{}
-	c.Config.Partitions.Each(func(p *replica.Partition) {
-		// A log with all of its records on the local disk has no gap, and costs no query.
-		o := p.Offsets()
-		if o.LocalStart <= o.LogStart {
-			return
-		}
-
-		// Nearly always the bucket has the rest. The catalog tells that without unpacking the rows.
-		now := c.gaps[p.Key()] // kept while Postgres is away, lest it is told again
-		if now == (foundGap{}) && c.Catalog.Covers(p.Key(), o.LogStart, o.LocalStart) {
-			return
-		}
-
-		if ctx.Err() == nil && failed == nil {
-			var err error
-			if now, err = c.closeGap(ctx, p, now); err != nil {
-				failed = fmt.Errorf("%s-%d: %w", p.Topic(), p.Key().Partition, err)
-			}
-		}
-
-		if now != (foundGap{}) {
-			found[p.Key()] = now
-		}
-	})
+func (c *GapCloser) CloseGaps(ctx context.Context) error {
+	err := c.job.Pass(ctx)
 
 	// Readers must not pass over a range any longer if this search has not found it to be lost.
 	c.Catalog.Lost.Range(func(tp, _ any) bool {
-		if !found[tp.(metadata.TopicPartition)].closed {
+		if !c.job.State(tp.(metadata.TopicPartition)).closed {
 			c.Catalog.Lost.Delete(tp)
 		}
 		return true
 	})
-	c.gaps = found
-	return failed
+	return err
+}
+
+// mayHaveGap is false for a log with all of its records on the local disk, which so costs no query.
+func mayHaveGap(p tier.LedPartition) bool {
+	o := p.Offsets()
+	return o.LocalStart > o.LogStart
+}
+
+func (c *GapCloser) run(ctx context.Context, p tier.LedPartition, epoch int32, found *foundGap) (err error) {
+	// Nearly always the bucket has the rest. The catalog tells that without unpacking the rows.
+	o := p.Offsets()
+	if *found == (foundGap{}) && c.Catalog.Covers(p.Key(), o.LogStart, o.LocalStart) {
+		return nil
+	}
+
+	// The gap is kept while Postgres is away, lest it is told again.
+	*found, err = c.closeGap(ctx, p, epoch, *found)
+	return err
 }
 
 // closeGap searches p's log for a gap, and closes it if the last search has seen the same one. A
@@ -99,9 +119,8 @@ func (c *GapCloser) CloseGaps(ctx context.Context) (failed error) {
 // Offsets of segments that Postgres knows are no gap, whether the bucket answers or not. Postgres
 // refuses to raise the log start for a leader epoch that is over, and while brokers compare the
 // database with what they remember.
-func (c *GapCloser) closeGap(ctx context.Context, p *replica.Partition, seen foundGap) (foundGap, error) {
-	epoch := p.LeaderEpoch()
-
+func (c *GapCloser) closeGap(ctx context.Context, p tier.LedPartition, epoch int32,
+	seen foundGap) (foundGap, error) {
 	// A gap that was found before may be closed now. That takes the rows as they are,
 	// not as they are remembered.
 	known := c.Catalog.EnsurePacked
@@ -162,7 +181,7 @@ func (c *GapCloser) closeGap(ctx context.Context, p *replica.Partition, seen fou
 		}
 	}
 
-	if _, err := c.Store.RaiseLogStart(ctx, p.Key(), c.Config.Self, epoch, found.To); err != nil {
+	if _, err := c.Store.RaiseLogStart(ctx, p.Key(), c.Self, epoch, found.To); err != nil {
 		return found, fmt.Errorf("raising the log start to %d: %w", found.To, err)
 	}
 	log.Warn("the first records of a log are gone", "hint", "the log begins after them now")
@@ -170,7 +189,7 @@ func (c *GapCloser) closeGap(ctx context.Context, p *replica.Partition, seen fou
 }
 
 // tellOnce tells the operator of a gap that cannot be closed because a replica does not answer.
-func (c *GapCloser) tellOnce(p *replica.Partition, found *foundGap, err error) {
+func (c *GapCloser) tellOnce(p tier.Partition, found *foundGap, err error) {
 	if found.told {
 		return
 	}

@@ -124,6 +124,8 @@ const (
 	// IntentGrace is how old an unfinished upload must be before its objects are taken for orphans:
 	// long enough for 1 GiB at 100 KB/s.
 	IntentGrace = 4 * time.Hour
+	// GapInterval is how often led logs are searched for gaps. Consumers that reach one wait meanwhile.
+	GapInterval = time.Second
 )
 
 const (

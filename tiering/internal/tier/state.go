@@ -62,7 +62,8 @@ type State struct {
 	LocalRepairs  *Attempts // of damaged local segments, from other replicas
 
 	// The attempts of jobs that copy no records.
-	Digests *Attempts
+	Digests     *Attempts
+	GapSearches *Attempts
 
 	LeaderSlots *jobs.Limit // of uploads; no merge begins while one waits
 	LowOnSpace  atomic.Bool // some log directory has too little space, and no local copies left
@@ -138,6 +139,7 @@ func NewState(cfg Config) *State {
 	s.Merges = s.NewAttempts(cfg.RetentionInterval)
 	s.Compactions = s.NewAttempts(cfg.TaskInterval)
 	s.Digests = s.NewAttempts(cfg.TaskInterval)
+	s.GapSearches = s.NewAttempts(min(cfg.TaskInterval, GapInterval))
 	s.degradedLog.Interval = time.Minute
 	s.Deferral.Interval = max(cfg.TaskInterval, time.Second)
 	s.Removed.lag = cfg.StandbyLag
