@@ -67,7 +67,8 @@ func (m *Manager) jobs() []jobs.Job {
 		}, Warning: "uploads fail and will be tried again", Recovery: "uploads go on"},
 		{Name: "repair-remote", Every: task, RunOnce: m.repairer.RemotePass},
 		{Name: "digest", Every: task, RunOnce: m.digester.DigestPass},
-		{Name: "merge", Every: retention, RunOnce: m.merger.MergePass},
+		{Name: "merge", Every: retention, RunOnce: m.merger.MergePass,
+			Warning: "small segments in the bucket are not merged yet, will be tried again", Recovery: "merges go on"},
 		// Small partitions do not wait for a pass over a large one.
 		{Name: "compact-small", Every: min(task, time.Second), RunOnce: m.compactor.CompactSmall,
 			Warning: "compaction fails and will be tried again", Recovery: "compaction goes on"},

@@ -1,6 +1,7 @@
 package tiering
 
 import (
+	"varve/tiering/internal/merge"
 	"varve/tiering/internal/rebuild"
 	"varve/tiering/internal/repair"
 	"varve/tiering/internal/tier"
@@ -16,4 +17,17 @@ func newDigester(s *tier.State) *repair.Digester {
 func newGapCloser(s *tier.State) *rebuild.GapCloser {
 	return rebuild.NewGapCloser(rebuild.GapConfig{Losses: s, Runner: s.Runner, Attempts: s.GapSearches,
 		Self: s.Config.Self, Store: s.Store, Catalog: s.Catalog, Log: s.Log})
+}
+
+func newMerger(s *tier.State) *merge.Merger {
+	uploadedBytes := func() int64 {
+		_, total := s.Metrics.Activities.Snapshot()
+		return total.CopyBytes
+	}
+	return merge.NewMerger(merge.Config{Rewriter: s, Rules: s, Runner: s.Runner,
+		Merges: s.Merges, Compactions: s.Compactions,
+		Store: s.Store, Manifest: s.Config.Manifest, Bucket: s.Bucket, Catalog: s.Catalog, Publisher: s.Publisher,
+		Now: s.Now, MergeRate: s.Config.MergeRate, RetentionInterval: s.Config.RetentionInterval,
+		LeaderSlots: s.LeaderSlots, Deferral: &s.Deferral, UploadedBytes: uploadedBytes, LowOnSpace: s.LowOnSpace.Load,
+		CountMerge: s.Metrics.Merged, Log: s.Log})
 }

@@ -61,7 +61,7 @@ type Manager struct {
 func New(cfg Config) *Manager {
 	s := tier.NewState(cfg)
 	m := &Manager{state: s, runner: jobs.NewRunner(jobs.Config{Logger: cfg.Logger, Registerer: cfg.Registerer}),
-		trimmer: retention.NewTrimmer(s), sweeper: &retention.Sweeper{State: s}, merger: merge.NewMerger(s),
+		trimmer: retention.NewTrimmer(s), sweeper: &retention.Sweeper{State: s}, merger: newMerger(s),
 		compactor: compact.New(s), gaps: newGapCloser(s)}
 	s.Disk.AddReclaimer(m.trimmer)
 	m.repairer = &repair.Repairer{State: s, KeepLastCopies: m.trimmer.KeepLastCopies}

@@ -10,8 +10,8 @@ import (
 	"github.com/google/uuid"
 
 	"varve/metadata"
-	"varve/replica"
 	"varve/tiering/internal/segment"
+	"varve/tiering/internal/tier"
 )
 
 const (
@@ -33,15 +33,14 @@ type failedRewrite struct {
 }
 
 // compressDeferred merges each segment of p alone whose upload has deferred compression, which compresses it. It
-// takes its time from budget, as reindex does. What has to wait is left to a later pass.
-func (m *Merger) compressDeferred(ctx context.Context, p *replica.Partition, epoch int32, budget *time.Duration) error {
+// takes its time from the budget, as reindex does. What has to wait is left to a later pass.
+func (m *Merger) compressDeferred(ctx context.Context, p tier.Partition, epoch int32, s *partitionState) error {
 	c, now := p.Config(), m.Now()
 	if !c.TierCompression || !c.RemoteStorage || c.RemoteCopyDisabled || m.Bucket.Source() != nil || now.IsZero() ||
-		!p.Leading() || m.Config.MergeRate() == 0 {
+		!p.Leading() || m.MergeRate() == 0 {
 		return nil
 	}
-	if last := m.compressed[p.Key()]; last.epoch == epoch &&
-		now.Sub(last.at) < idleIntervals*m.Config.RetentionInterval {
+	if now.Sub(s.compressed.at) < idleIntervals*m.RetentionInterval {
 		return nil
 	}
 	live, err := m.PackedRows(ctx, p)
@@ -58,10 +57,10 @@ func (m *Merger) compressDeferred(ctx context.Context, p *replica.Partition, epo
 		return err
 	}
 
-	err = m.compressFrom(ctx, p, epoch, &cursor, budget)
+	err = m.compressFrom(ctx, p, epoch, &cursor, &s.rewriting)
 	if err == nil {
-		m.compressed[p.Key()] = lastScan{epoch, live.To, now}
-	} else if !errors.Is(err, errPostponed) {
+		s.compressed = lastScan{live.To, now}
+	} else if !errors.Is(err, tier.ErrPostponed) {
 		return err
 	}
 	if cursor == saved {
@@ -72,8 +71,8 @@ func (m *Merger) compressDeferred(ctx context.Context, p *replica.Partition, epo
 
 // compressFrom walks from the cursor to the end of p. It moves the cursor up to the first young segment: another
 // upload may still replace that one.
-func (m *Merger) compressFrom(ctx context.Context, p *replica.Partition, epoch int32, cursor *mergeCursor,
-	budget *time.Duration) error {
+func (m *Merger) compressFrom(ctx context.Context, p tier.Partition, epoch int32, cursor *mergeCursor,
+	failed *failedRewrite) error {
 	rules, settled := m.rulesOf(p), true
 	for row, err := range m.Catalog.Scan(ctx, p.Key(), cursor.Compressed) {
 		if err != nil {
@@ -81,12 +80,12 @@ func (m *Merger) compressFrom(ctx context.Context, p *replica.Partition, epoch i
 		}
 
 		if segment.IsDeferred(&row) {
-			if *budget <= 0 {
-				return errPostponed
+			if m.budget <= 0 {
+				return tier.ErrPostponed
 			}
 			began := time.Now()
-			err := m.compressSegment(ctx, p, epoch, row, &cursor.Blocked)
-			*budget -= time.Since(began)
+			err := m.compressSegment(ctx, p, epoch, row, &cursor.Blocked, failed)
+			m.budget -= time.Since(began)
 			if err != nil {
 				return fmt.Errorf("compressing [%d, %d): %w", row.BaseOffset, row.EndOffset, err)
 			}
@@ -101,11 +100,11 @@ func (m *Merger) compressFrom(ctx context.Context, p *replica.Partition, epoch i
 }
 
 // compressSegment rewrites row, unless that cannot pay. If row is damaged, or a fork shares it, it is added to blocked.
-func (m *Merger) compressSegment(ctx context.Context, p *replica.Partition, epoch int32, row metadata.RemoteSegment,
-	blocked *blockedRange) error {
+func (m *Merger) compressSegment(ctx context.Context, p tier.Partition, epoch int32, row metadata.RemoteSegment,
+	blocked *blockedRange, failed *failedRewrite) error {
 	run, rules := []metadata.RemoteSegment{row}, m.rulesOf(p)
 	if rules.now.IsZero() || !p.Config().TierCompression {
-		return errPostponed
+		return tier.ErrPostponed
 	}
 	rules.unfit = func(uuid.UUID) bool { return false } // blockedAmong knows
 	if !rules.fit(&row) || rules.due(run, day) || row.LogBytes > m.MaxRewriteBytes() {
@@ -127,29 +126,27 @@ func (m *Merger) compressSegment(ctx context.Context, p *replica.Partition, epoc
 	if rules.now.Sub(row.ChangedAt) >= overdueAfter {
 		m.Deferral.Suspend(time.Now().Add(suspension))
 	} else if m.Deferral.IsBehind(time.Now()) || m.LeaderSlots.Saturated() {
-		return errPostponed
+		return tier.ErrPostponed
 	}
 	if ok, err := m.HasLeadersRecords(ctx, p); !ok {
-		return cmp.Or(err, errPostponed)
+		return cmp.Or(err, tier.ErrPostponed)
 	}
 	if ok, err := m.mayMergeBesideUploads(ctx, p, run); !ok {
-		return cmp.Or(err, errPostponed)
+		return cmp.Or(err, tier.ErrPostponed)
 	}
 
 	err = m.merge(ctx, p, epoch, run)
-	if err != nil && !errors.Is(err, errPostponed) {
-		m.noteFailedRewrite(p.Key(), row.ID)
+	if err != nil && !errors.Is(err, tier.ErrPostponed) {
+		m.noteFailedRewrite(failed, row.ID)
 	}
 	return err
 }
 
-func (m *Merger) noteFailedRewrite(tp metadata.TopicPartition, id uuid.UUID) {
-	last := m.rewriting[tp]
+func (m *Merger) noteFailedRewrite(last *failedRewrite, id uuid.UUID) {
 	if last.segment != id {
-		last = failedRewrite{segment: id}
+		*last = failedRewrite{segment: id}
 	}
 	last.failures++
-	m.rewriting[tp] = last
 
 	if last.failures >= maxRewriteFailures {
 		m.spoilt[id] = time.Now()

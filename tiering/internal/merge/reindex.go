@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"varve/metadata"
-	"varve/replica"
+	"varve/tiering/internal/tier"
 )
 
 // reindexBudget is for how long one pass of merges reindexes, and compresses what uploads have deferred.
@@ -23,44 +23,44 @@ type reindexScan struct {
 
 // A reindexGoal is what a scan goes by. Another one begins at the first segment.
 type reindexGoal struct {
-	epoch         int32
 	filters, cold bool
 }
 
 // reindex applies varve.tier.reindex: each segment that lacks an index is merged alone, which builds one. It takes its
-// time from budget, so that years of history do not hold up the merges of other partitions.
-func (m *Merger) reindex(ctx context.Context, p *replica.Partition, epoch int32, budget *time.Duration) error {
+// time from the budget, so that years of history do not hold up the merges of other partitions.
+func (m *Merger) reindex(ctx context.Context, p tier.Partition, epoch int32, s *partitionState) error {
 	c := p.Config()
 	// A clone inherits the setting, and would copy its source's history.
 	if !c.Reindex || !c.RemoteStorage || c.RemoteCopyDisabled || m.Bucket.Source() != nil {
-		delete(m.reindexed, p.Key())
+		s.reindexed = nil
 		return nil
 	}
-	if !p.Leading() || m.Now().IsZero() || m.Config.MergeRate() == 0 {
+	if !p.Leading() || m.Now().IsZero() || m.MergeRate() == 0 {
 		return nil
 	}
-	scan := m.reindexed[p.Key()]
-	if goal := (reindexGoal{epoch, m.BuildsKeyFilters(c), c.ReindexCold}); scan == nil || scan.goal != goal {
+	scan := s.reindexed
+	if goal := (reindexGoal{m.BuildsKeyFilters(c), c.ReindexCold}); scan == nil || scan.goal != goal {
 		scan = &reindexScan{goal: goal}
-		m.reindexed[p.Key()] = scan
+		s.reindexed = scan
 	}
 	live, err := m.PackedRows(ctx, p)
 	if err != nil {
 		return err
 	}
 
-	for scan.next < live.To && *budget > 0 {
+	for scan.next < live.To && m.budget > 0 {
 		rows, next, err := m.Store.Unindexed(ctx, p.Key(), scan.next, scan.goal.filters)
 		if err != nil || next == scan.next {
 			return err
 		}
 		for _, row := range rows {
-			if now := p.Config(); *budget <= 0 || !now.Reindex || now.ReindexCold != c.ReindexCold {
+			if now := p.Config(); m.budget <= 0 || !now.Reindex || now.ReindexCold != c.ReindexCold {
 				return nil
 			}
 			began := time.Now()
-			err := m.reindexSegment(ctx, p, scan, row)
-			if *budget -= time.Since(began); err != nil {
+			err := m.reindexSegment(ctx, p, epoch, scan, row)
+			m.budget -= time.Since(began)
+			if err != nil {
 				return fmt.Errorf("reindexing [%d, %d): %w", row.BaseOffset, row.EndOffset, err)
 			}
 			scan.next = row.EndOffset
@@ -79,7 +79,7 @@ func (m *Merger) reindex(ctx context.Context, p *replica.Partition, epoch int32,
 	return nil
 }
 
-func (m *Merger) reindexSegment(ctx context.Context, p *replica.Partition, scan *reindexScan,
+func (m *Merger) reindexSegment(ctx context.Context, p tier.Partition, epoch int32, scan *reindexScan,
 	row metadata.RemoteSegment) error {
 	run := []metadata.RemoteSegment{row}
 	blocked, err := m.blockedAmong(ctx, run)
@@ -100,10 +100,10 @@ func (m *Merger) reindexSegment(ctx context.Context, p *replica.Partition, scan 
 	}
 
 	if ok, err := m.HasLeadersRecords(ctx, p); !ok {
-		return cmp.Or(err, errPostponed)
+		return cmp.Or(err, tier.ErrPostponed)
 	}
 	if ok, err := m.mayMerge(ctx, p, run); !ok {
-		return cmp.Or(err, errPostponed)
+		return cmp.Or(err, tier.ErrPostponed)
 	}
-	return m.merge(ctx, p, scan.goal.epoch, run)
+	return m.merge(ctx, p, epoch, run)
 }

@@ -16,7 +16,6 @@ import (
 	"varve/internal/bucket/storageclass"
 	"varve/internal/config"
 	"varve/metadata"
-	"varve/replica"
 	"varve/tiering/internal/manifest"
 	"varve/tiering/internal/segment"
 	"varve/tiering/internal/tier"
@@ -31,27 +30,23 @@ const (
 
 // A lastScan is a scan that has reached the end of its partition.
 type lastScan struct {
-	epoch int32
-	end   int64
-	at    time.Time
+	end int64
+	at  time.Time
 }
 
-// errPostponed ends a scan without a failure, and without moving the cursor. The next pass plans again.
-var errPostponed = errors.New("the merge is postponed")
-
-// mergePartition merges the segments of p from its cursor on, as the leader in epoch epoch.
-func (m *Merger) mergePartition(ctx context.Context, p *replica.Partition, epoch int32) error {
+// mergePartition merges the segments of p from its cursor on, as the leader in epoch epoch. After
+// tier.ErrPostponed the cursor has not moved, and the next pass plans again.
+func (m *Merger) mergePartition(ctx context.Context, p tier.Partition, epoch int32, s *partitionState) error {
 	rules := m.rulesOf(p)
 	if cfg := p.Config(); !cfg.RemoteStorage || cfg.RemoteCopyDisabled || rules.now.IsZero() || !rules.allows(day) ||
-		!p.Leading() || m.Config.MergeRate() == 0 {
+		!p.Leading() || m.MergeRate() == 0 {
 		return nil
 	}
 	live, err := m.PackedRows(ctx, p)
 	if err != nil || live.Count == 0 {
 		return err
 	}
-	if last := m.scans[p.Key()]; last.epoch == epoch && last.end == live.To &&
-		rules.now.Sub(last.at) < idleIntervals*m.Config.RetentionInterval {
+	if s.merged.end == live.To && rules.now.Sub(s.merged.at) < idleIntervals*m.RetentionInterval {
 		return nil
 	}
 
@@ -76,12 +71,12 @@ func (m *Merger) mergePartition(ctx context.Context, p *replica.Partition, epoch
 			return err
 		}
 	}
-	m.scans[p.Key()] = lastScan{epoch, live.To, rules.now}
+	s.merged = lastScan{live.To, rules.now}
 	return nil
 }
 
 // rulesOf returns the rules for p as of now.
-func (m *Merger) rulesOf(p *replica.Partition) mergeRules {
+func (m *Merger) rulesOf(p tier.Partition) mergeRules {
 	c, now, maxBytes := p.Config(), m.Now(), m.MaxRewriteBytes()
 	r := mergeRules{now: now, logStart: p.Offsets().LogStart, retention: -1, largest: m.MaxMergedBytes(p)}
 	if c.CleanupDelete && c.RetentionMs >= 0 {
@@ -120,7 +115,7 @@ func (m *Merger) rewind(ctx context.Context, tp metadata.TopicPartition, c merge
 		return c, nil
 	}
 	for _, blockedEnd := range []int64{c.Blocked.FirstEnd, c.Blocked.LastEnd} {
-		rows, err := m.Config.Manifest.LiveSegments(ctx, tp, blockedEnd-1, 1)
+		rows, err := m.Manifest.LiveSegments(ctx, tp, blockedEnd-1, 1)
 		if err != nil {
 			return c, err
 		}
@@ -134,7 +129,7 @@ func (m *Merger) rewind(ctx context.Context, tp metadata.TopicPartition, c merge
 
 // blockedAmong returns which of rows are damaged, shared with a fork, or no longer live.
 func (m *Merger) blockedAmong(ctx context.Context, rows []metadata.RemoteSegment) (map[uuid.UUID]bool, error) {
-	ids, err := m.Config.Manifest.Unmergeable(ctx, manifest.IDsOf(rows))
+	ids, err := m.Manifest.Unmergeable(ctx, manifest.IDsOf(rows))
 	if err != nil {
 		return nil, err
 	}
@@ -148,7 +143,7 @@ func (m *Merger) blockedAmong(ctx context.Context, rows []metadata.RemoteSegment
 }
 
 // mergeNext merges the next batch of a scan.
-func (m *Merger) mergeNext(ctx context.Context, p *replica.Partition, epoch int32,
+func (m *Merger) mergeNext(ctx context.Context, p tier.Partition, epoch int32,
 	scan mergeScan) (after mergeScan, more bool, err error) {
 	var rows []metadata.RemoteSegment
 	for row, err := range m.Catalog.Scan(ctx, p.Key(), scan.at) {
@@ -165,12 +160,12 @@ func (m *Merger) mergeNext(ctx context.Context, p *replica.Partition, epoch int3
 		return after, more, err
 	}
 	if ok, err := m.HasLeadersRecords(ctx, p); !ok {
-		return scan, false, cmp.Or(err, errPostponed)
+		return scan, false, cmp.Or(err, tier.ErrPostponed)
 	}
 
 	for _, run := range runs {
 		if ok, err := m.mayMerge(ctx, p, run); !ok {
-			return scan, false, cmp.Or(err, errPostponed)
+			return scan, false, cmp.Or(err, tier.ErrPostponed)
 		}
 		moved, err := m.wasMovedToCold(ctx, run)
 		if err == nil && !moved {
@@ -219,7 +214,7 @@ func (m *Merger) planFit(ctx context.Context, scan mergeScan, rows []metadata.Re
 }
 
 // mayMerge reports whether the merge of run may begin now. Its plan may be hours old.
-func (m *Merger) mayMerge(ctx context.Context, p *replica.Partition, run []metadata.RemoteSegment) (bool, error) {
+func (m *Merger) mayMerge(ctx context.Context, p tier.Partition, run []metadata.RemoteSegment) (bool, error) {
 	if m.LeaderSlots.Saturated() {
 		return false, nil
 	}
@@ -227,7 +222,7 @@ func (m *Merger) mayMerge(ctx context.Context, p *replica.Partition, run []metad
 }
 
 // mayMergeBesideUploads is mayMerge for a merge that does not give way to waiting uploads.
-func (m *Merger) mayMergeBesideUploads(ctx context.Context, p *replica.Partition,
+func (m *Merger) mayMergeBesideUploads(ctx context.Context, p tier.Partition,
 	run []metadata.RemoteSegment) (bool, error) {
 	if ctx.Err() != nil || !p.Leading() || m.Compactions.Running(p.Key()) || !m.allowMerge(ctx) {
 		return false, nil
@@ -250,7 +245,7 @@ func (m *Merger) wasMovedToCold(ctx context.Context, run []metadata.RemoteSegmen
 	if i < 0 {
 		return false, nil
 	}
-	info, err := m.Config.Bucket.Stat(ctx, segment.LogKey(&run[i]))
+	info, err := m.Bucket.Stat(ctx, segment.LogKey(&run[i]))
 	if errors.Is(err, objstore.ErrNotFound) {
 		return false, nil // the merge reports it
 	}

@@ -5,13 +5,26 @@ import (
 	"errors"
 	"slices"
 
+	"github.com/google/uuid"
 	"golang.org/x/time/rate"
 
+	"varve/internal/base/vfs"
 	"varve/internal/bucket"
 	"varve/metadata"
 	"varve/tiering/internal/manifest"
 	"varve/tiering/internal/segment"
 )
+
+// A Rewriter has the steps that all jobs take which replace live segments. State documents the methods.
+type Rewriter interface {
+	PackedRows(ctx context.Context, p Partition) (*manifest.Index, error)
+	HasLeadersRecords(ctx context.Context, p Partition) (bool, error)
+	UploadTime(ctx context.Context) (context.Context, context.CancelFunc)
+	ScratchFor(job string, p Partition, bytes int64) (*vfs.File, error)
+	Rewrite(p Partition, limit *rate.Limiter) segment.Rewrite
+	NoteDamagedInput(ctx context.Context, err error) *metadata.RemoteSegment
+	EditOf(p Partition, epoch int32, cause metadata.Cause, remove ...uuid.UUID) metadata.SegmentEdit
+}
 
 // Rewrite returns how segments of p are written again, without a filter. limit may be nil.
 func (s *State) Rewrite(p Partition, limit *rate.Limiter) segment.Rewrite {
