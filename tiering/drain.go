@@ -16,6 +16,7 @@ import (
 	"varve/metadata"
 	"varve/replica"
 	"varve/tiering/internal/manifest"
+	"varve/tiering/internal/tier"
 )
 
 const (
@@ -123,7 +124,8 @@ func (d *drainer) uploadPass(ctx context.Context) {
 				d.shipper.Force()
 			}
 			d.state.Copies.EndPause(p.Key())
-			if u.err = errors.Join(p.RollIfDue(time.Now(), 0), d.uploader.UploadSealed(ctx, p)); u.err == nil {
+			u.err = d.uploader.Await(ctx, p, tier.UploadRequest{End: p.Log().End(), Reason: "a stop"})
+			if u.err == nil {
 				u.futile++
 			}
 			d.mu.Lock()

@@ -114,7 +114,7 @@ func (m *Manager) HurryOnce(ctx context.Context) { m.uploader.Flush(ctx) }
 
 // RequestUpload has the offsets of p below end uploaded, whatever transactions are open.
 func (m *Manager) RequestUpload(p tier.Partition, end int64) error {
-	return m.state.RequestUpload(p, end)
+	return m.uploader.Request(p, tier.UploadRequest{End: end, PassOpen: true})
 }
 
 // BlockedJobs returns those that wait for disk space.

@@ -59,7 +59,7 @@ func (m *Manager) jobs() []jobs.Job {
 		{Name: "removed-uploads", Every: task, RunOnce: m.trimmer.LearnUploads},
 		{Name: "removed-expiry", Every: retention, RunOnce: m.trimmer.LearnRemovals},
 		{Name: "space-uploads", Every: time.Second, RunOnce: m.expediter.Pass},
-		{Name: "upload", Every: task, Wake: m.state.WakeUploads, RunOnce: func(ctx context.Context) error {
+		{Name: "upload", Every: task, Wake: m.uploader.Requested(), RunOnce: func(ctx context.Context) error {
 			return m.uploader.UploadPass(ctx, true)
 		}, Warning: "uploads fail and will be tried again", Recovery: "uploads go on"},
 		{Name: "follower", Every: task, RunOnce: func(ctx context.Context) error {

@@ -62,13 +62,14 @@ func New(cfg Config) *Manager {
 	s := tier.NewState(cfg)
 	m := &Manager{state: s, runner: jobs.NewRunner(jobs.Config{Logger: cfg.Logger, Registerer: cfg.Registerer}),
 		trimmer: retention.NewTrimmer(s), sweeper: &retention.Sweeper{State: s}, merger: newMerger(s),
-		compactor: compact.New(s), gaps: newGapCloser(s)}
+		gaps: newGapCloser(s)}
 	s.Disk.AddReclaimer(m.trimmer)
 	m.repairer = &repair.Repairer{State: s, KeepLastCopies: m.trimmer.KeepLastCopies}
 	m.digester = newDigester(s)
-	m.expediter = retention.NewExpediter(m.trimmer)
 	m.enforcer = retention.NewEnforcer(m.trimmer)
 	m.uploader = upload.NewUploader(s, m.repairer.RepairFromBucket, m.trimmer.UpdateFollower)
+	m.expediter = retention.NewExpediter(m.trimmer, m.uploader.Request)
+	m.compactor = compact.New(s, m.uploader.Request)
 	m.copier = &logcopy.Copier{Uploader: m.uploader}
 	m.uploader.Copier = m.copier
 	s.Copies = m.copier.AsCopies()

@@ -74,7 +74,7 @@ func (m *Manager) HeldBytes() (bytes int64) {
 		if cfg := p.Config(); !isOpen || !cfg.InBucket() || cfg.RemoteCopyDisabled {
 			return
 		}
-		released := max(firstOpen, m.TieredEnd(p.Key()), m.state.RequestedEnd(p))
+		released := max(firstOpen, m.TieredEnd(p.Key()), m.uploader.RequestedEnd(p))
 		for _, s := range p.Log().Segments() {
 			if s.Sealed && s.EndOffset > released {
 				bytes += s.Bytes

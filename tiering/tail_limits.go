@@ -2,9 +2,7 @@ package tiering
 
 import (
 	"context"
-	"errors"
 	"slices"
-	"time"
 
 	"golang.org/x/sync/errgroup"
 
@@ -51,13 +49,13 @@ func (m *Manager) isAlone(tp metadata.TopicPartition) bool {
 // uploadBacklog seals only a log whose sealed segments are uploaded. Otherwise one whose uploads are held up would get
 // another tiny segment with each call. A segment waits for its transactions until the next call.
 func (m *Manager) uploadBacklog(ctx context.Context, b ship.Backlog) error {
+	request := tier.UploadRequest{End: b.Log().End(), Reason: "the tail's limit"}
 	local := b.Log().Segments()
 	if active := local[len(local)-1]; b.From < active.BaseOffset {
-		m.state.UploadRequests.Raise(b.Key(), active.BaseOffset)
-	} else if err := b.RollIfDue(time.Now(), 0); err != nil {
-		return err
+		request.End = active.BaseOffset
+		request.PassOpen = true
 	}
-	return m.uploader.UploadSealed(ctx, b.Partition)
+	return m.uploader.Await(ctx, b.Partition, request)
 }
 
 // UploadBacklogs makes segments of what only tail objects have of led partitions that replicate through the bucket,
@@ -78,8 +76,8 @@ func (m *Manager) UploadBacklogs(ctx context.Context) {
 			if err := ctx.Err(); err != nil {
 				return err
 			}
-			return errors.Join(m.state.RequestUpload(b.Partition, b.Log().End()),
-				m.uploader.UploadSealed(ctx, b.Partition))
+			request := tier.UploadRequest{End: b.Log().End(), PassOpen: true, Reason: "a stop"}
+			return m.uploader.Await(ctx, b.Partition, request)
 		})
 	}
 	if err := uploads.Wait(); err != nil {

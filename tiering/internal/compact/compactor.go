@@ -22,8 +22,9 @@ type Compactor struct {
 	// Tune may lower the limits of a pass, for tests. It is set before the first one.
 	Tune func(memory, scratchBytes, blockEntries *int64)
 
-	limit   *rate.Limiter // of what is read and written
-	metrics *metrics
+	limit         *rate.Limiter // of what is read and written
+	metrics       *metrics
+	requestUpload tier.RequestUpload
 
 	small, large map[metadata.TopicPartition]lastTurn
 	sealed       map[metadata.TopicPartition]int64 // the ends of sealed segments for which uploads were woken
@@ -49,8 +50,9 @@ const (
 )
 
 // New returns the Compactor of a broker.
-func New(s *tier.State) *Compactor {
-	return &Compactor{State: s, limit: rate.NewLimiter(rate.Inf, burstBytes), metrics: newMetrics(s.Config.Registerer)}
+func New(s *tier.State, requestUpload tier.RequestUpload) *Compactor {
+	return &Compactor{State: s, requestUpload: requestUpload,
+		limit: rate.NewLimiter(rate.Inf, burstBytes), metrics: newMetrics(s.Config.Registerer)}
 }
 
 // limits bound one pass.
@@ -183,7 +185,7 @@ func (c *Compactor) hurryUploads() (failed error) {
 			}
 		}
 		if end := sealed[p.Key()]; end > c.sealed[p.Key()] && (live == nil || end > live.To) {
-			c.WakeUploads.Notify()
+			failed = errors.Join(failed, c.requestUpload(p, tier.UploadRequest{End: end, Reason: "compaction"}))
 		}
 	})
 	c.sealed = sealed

@@ -4,11 +4,11 @@ import (
 	"context"
 	"errors"
 	"maps"
-	"slices"
 	"time"
 
 	"varve/metadata"
 	"varve/replica"
+	"varve/tiering/internal/tier"
 )
 
 // An uploadRequest asks the leader of an epoch for the records below end.
@@ -20,6 +20,8 @@ type uploadRequest struct {
 // An Expediter does the part of the space budget that needs Postgres. One goroutine calls Pass.
 type Expediter struct {
 	*Trimmer
+	requestUpload tier.RequestUpload
+
 	requested map[metadata.TopicPartition]uploadRequest
 	retried   time.Time // when backoff was last ended
 	ends      int64     // the sum of the end offsets of led logs
@@ -27,8 +29,8 @@ type Expediter struct {
 }
 
 // NewExpediter returns the Expediter of a broker.
-func NewExpediter(t *Trimmer) *Expediter {
-	return &Expediter{Trimmer: t, requested: map[metadata.TopicPartition]uploadRequest{}}
+func NewExpediter(t *Trimmer, requestUpload tier.RequestUpload) *Expediter {
+	return &Expediter{Trimmer: t, requestUpload: requestUpload, requested: map[metadata.TopicPartition]uploadRequest{}}
 }
 
 // Pass has uploads begin now, here and at other leaders, if a log directory here or at a follower
@@ -39,18 +41,16 @@ func (e *Expediter) Pass(ctx context.Context) (err error) {
 		if total < 0 || hasPlenty(logBytes(partitions), usable) {
 			continue
 		}
-		plan := planSpace(e.usages(partitions), usable)
+		logs := e.usages(partitions)
+		plan := planSpace(logs, usable)
 
 		// After an outage of the bucket, partitions would back off for minutes.
 		if plan.lagging && time.Since(e.retried) >= retryInterval {
 			e.retried = time.Now()
 			e.Uploads.EndBackoff()
 		}
-		for _, l := range plan.early {
-			e.UploadRequests.Raise(l.partition, l.sealedEnd)
-		}
 		if plan.upload {
-			e.WakeUploads.Notify()
+			err = errors.Join(err, e.requestSealed(plan.early, true), e.requestSealed(logs, false))
 		}
 		if plan.lagging || e.LowOnSpace.Load() {
 			err = errors.Join(err, e.updateFollowers(ctx, partitions))
@@ -59,6 +59,26 @@ func (e *Expediter) Pass(ctx context.Context) (err error) {
 		}
 	}
 	return errors.Join(err, e.pollRequests(ctx))
+}
+
+// requestSealed asks for the uploads of the sealed segments of those logs that are led here.
+func (e *Expediter) requestSealed(logs []logUsage, passOpen bool) (failed error) {
+	for _, l := range logs {
+		if !l.leading || l.sealed == 0 {
+			continue
+		}
+		request := tier.UploadRequest{End: l.sealedEnd, PassOpen: passOpen, Reason: "disk space"}
+		failed = errors.Join(failed, e.requestIfLed(l.partition, request))
+	}
+	return failed
+}
+
+func (e *Expediter) requestIfLed(tp metadata.TopicPartition, r tier.UploadRequest) error {
+	p, err := e.Config.Partitions.Partition(tp)
+	if err != nil || !p.Leading() {
+		return nil // the next leader decides for itself
+	}
+	return e.requestUpload(p, r)
 }
 
 // updateFollowers finds out which sealed segments of followers the bucket has by now.
@@ -114,8 +134,9 @@ func (e *Expediter) pollRequests(ctx context.Context) error {
 		return nil
 	}
 	wanted, err := e.Store.WantedUploads(ctx)
-	if slices.ContainsFunc(wanted, e.Leads) {
-		e.WakeUploads.Notify()
+	for _, tp := range wanted {
+		// Nothing is sealed here: the upload job does that when it answers the follower.
+		err = errors.Join(err, e.requestIfLed(tp, tier.UploadRequest{Reason: "a follower"}))
 	}
 	return err
 }

@@ -67,11 +67,9 @@ type State struct {
 
 	LeaderSlots *jobs.Limit // of uploads; no merge begins while one waits
 	LowOnSpace  atomic.Bool // some log directory has too little space, and no local copies left
-	WakeUploads jobs.Signal // starts a pass of uploads before the task interval is over
 	Deferral    Deferral
 
-	Disk           *reserve.Ledger // every job that writes large files reserves their space here
-	UploadRequests requestedEnds
+	Disk *reserve.Ledger // every job that writes large files reserves their space here
 
 	Trimming   sync.Mutex // held while local copies are dropped, from the question whether the bucket has them on
 	Coverages  coverages
@@ -132,7 +130,7 @@ func NewState(cfg Config) *State {
 		s.Disk = reserve.New(reserve.Config{Space: cfg.Space,
 			MinFree: func(total int64) int64 { return MinFree(cfg.MinFree, total) }})
 	}
-	s.WakeUploads, s.Commits = jobs.NewSignal(), cfg.Commits
+	s.Commits = cfg.Commits
 	s.Uploads = s.NewAttempts(cfg.TaskInterval)
 	s.RemoteRepairs = s.NewAttempts(cfg.TaskInterval)
 	s.LocalRepairs = s.NewAttempts(cfg.TaskInterval)

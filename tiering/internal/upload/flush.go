@@ -2,9 +2,9 @@ package upload
 
 import (
 	"context"
-	"time"
 
 	"varve/metadata"
+	"varve/tiering/internal/tier"
 )
 
 // Flush seals the logs whose newest records somebody wants in the bucket (Wishes), of those that
@@ -35,16 +35,18 @@ func (up *Uploader) acknowledgeFlush(ctx context.Context, tp metadata.TopicParti
 	if !p.Caught() {
 		return nil
 	}
+
+	// Who asks may be a follower whose disk fills up, so the upload waits for no transaction if it need not. The pass
+	// that is running takes the segments: to wake another would repeat this without a pause while the promise fails.
 	o := p.Offsets()
-	if err := p.RollIfDue(time.Now(), 0); err != nil {
+	request := tier.UploadRequest{End: o.End, PassOpen: up.MayUploadOpen(p), Reason: "a follower or a command"}
+	if err := up.accept(p, request); err != nil {
 		return err
 	}
 	up.Copies.EndPause(tp)
 
-	// Who asks may be a follower whose disk fills up, so the upload waits for no transaction if it need not.
 	unhindered := o.LastStable
-	if up.MayUploadOpen(p) {
-		up.UploadRequests.Raise(tp, o.HighWatermark)
+	if request.PassOpen {
 		unhindered = o.HighWatermark
 	}
 	return up.Store.PromiseUpload(ctx, tp, o.HighWatermark, unhindered)

@@ -26,7 +26,7 @@ import (
 // it: another leader may have sealed its segments at other offsets, so that a part of this one is
 // there. It is the first local segment that ends above tiered and above the log start. ok is false
 // until that is sealed and lies wholly below the last stable offset. If the bucket lacks offsets of it
-// below requested (tier.State.RequestedEnd), the high watermark takes the place of that offset.
+// below requested (Uploader.RequestedEnd), the high watermark takes the place of that offset.
 func NextUpload(local []commitlog.SegmentInfo, tiered int64, o replica.Offsets,
 	requested int64) (s commitlog.SegmentInfo, from int64, ok bool) {
 	for _, s := range local {

@@ -24,6 +24,9 @@ type Uploader struct {
 
 	backlogSamples rate.Sometimes
 
+	requested     jobs.Signal
+	requestedEnds requestedEnds
+
 	repairPartition func(context.Context, *replica.Partition) error
 	updateFollower  func(context.Context, tier.Partition) error
 }
@@ -34,7 +37,7 @@ func NewUploader(s *tier.State, repair func(context.Context, *replica.Partition)
 	follow func(context.Context, tier.Partition) error) *Uploader {
 	return &Uploader{State: s, followerSlots: jobs.NewLimit(s.Config.Uploads),
 		throttle: &objstore.Throttle{Rate: s.Config.CopyRate}, repairPartition: repair, updateFollower: follow,
-		backlogSamples: rate.Sometimes{Interval: s.Deferral.Interval / 2}}
+		backlogSamples: rate.Sometimes{Interval: s.Deferral.Interval / 2}, requested: jobs.NewSignal()}
 }
 
 // UploadPass serves the partitions that are led here (leading), or the others, as many at a time as
@@ -64,7 +67,7 @@ func (up *Uploader) UploadPass(ctx context.Context, leading bool) error {
 	// Another leader changes its segments without telling this broker. So the catalog
 	// keeps only partitions that are led here.
 	up.Catalog.RetainOnly(func(tp metadata.TopicPartition) bool { return led[tp] })
-	up.UploadRequests.RetainOnly(up.Leads)
+	up.requestedEnds.retainOnly(up.Leads)
 	up.Coverages.RetainOnly(func(tp metadata.TopicPartition) bool { return here[tp] })
 	up.Uploads.RetainOnly(func(tp metadata.TopicPartition) bool { return here[tp] })
 	up.Copies.RetainOnly(func(tp metadata.TopicPartition) bool { return here[tp] })
