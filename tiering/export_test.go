@@ -25,7 +25,7 @@ func (m *Manager) Jobs() []jobs.Job { return m.jobs() }
 // EndBackoff has the next runs leave out no partition for its failures.
 func (m *Manager) EndBackoff() {
 	for _, a := range []*tier.Attempts{m.state.Uploads, m.state.RemoteRepairs, m.state.LocalRepairs, m.state.Merges,
-		m.state.Compactions, m.state.Digests, m.state.GapSearches} {
+		m.state.Compactions, m.state.Digests, m.state.GapSearches, m.state.Seals} {
 		a.RetainOnly(func(metadata.TopicPartition) bool { return false })
 	}
 }

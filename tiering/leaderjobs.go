@@ -1,6 +1,7 @@
 package tiering
 
 import (
+	"varve/tiering/internal/compact"
 	"varve/tiering/internal/merge"
 	"varve/tiering/internal/rebuild"
 	"varve/tiering/internal/repair"
@@ -30,4 +31,16 @@ func newMerger(s *tier.State) *merge.Merger {
 		Now: s.Now, MergeRate: s.Config.MergeRate, RetentionInterval: s.Config.RetentionInterval,
 		LeaderSlots: s.LeaderSlots, Deferral: &s.Deferral, UploadedBytes: uploadedBytes, LowOnSpace: s.LowOnSpace.Load,
 		CountMerge: s.Metrics.Merged, Log: s.Log})
+}
+
+func newCompactor(s *tier.State, requestUpload tier.RequestUpload) *compact.Compactor {
+	cfg := s.Config
+	shipsTails := func() bool { return s.Tail != nil && !s.Unsupported.Tails && cfg.TailInterval() != 0 }
+	return compact.New(compact.Config{Rewriter: s, Runner: s.Runner,
+		Compactions: s.Compactions, Seals: s.Seals, RequestUpload: requestUpload,
+		Self: cfg.Self, Store: s.Store, Unsupported: s.Unsupported.Compaction,
+		Manifest: cfg.Manifest, Bucket: s.Bucket, Catalog: s.Catalog, Publisher: s.Publisher,
+		ShipsTails: shipsTails, Image: cfg.Image, Converted: cfg.Converted, Cleaner: cfg.Cleaner, Space: cfg.Space,
+		Now: s.Now, TaskInterval: cfg.TaskInterval, RetentionInterval: cfg.RetentionInterval,
+		Log: s.Log, Registerer: cfg.Registerer})
 }

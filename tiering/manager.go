@@ -69,7 +69,7 @@ func New(cfg Config) *Manager {
 	m.enforcer = retention.NewEnforcer(m.trimmer)
 	m.uploader = upload.NewUploader(s, m.repairer.RepairFromBucket, m.trimmer.UpdateFollower)
 	m.expediter = retention.NewExpediter(m.trimmer, m.uploader.Request)
-	m.compactor = compact.New(s, m.uploader.Request)
+	m.compactor = newCompactor(s, m.uploader.Request)
 	m.copier = &logcopy.Copier{Uploader: m.uploader}
 	m.uploader.Copier = m.copier
 	s.Copies = m.copier.AsCopies()

@@ -18,27 +18,30 @@ import (
 
 // A Compactor compacts the partitions that are led here. One goroutine may call CompactSmall, and another CompactLarge.
 type Compactor struct {
-	*tier.State
+	Config
 	// Tune may lower the limits of a pass, for tests. It is set before the first one.
 	Tune func(memory, scratchBytes, blockEntries *int64)
 
-	limit         *rate.Limiter // of what is read and written
-	metrics       *metrics
-	requestUpload tier.RequestUpload
+	limit   *rate.Limiter // of what is read and written
+	metrics *metrics
 
-	small, large map[metadata.TopicPartition]lastTurn
-	sealed       map[metadata.TopicPartition]int64 // the ends of sealed segments for which uploads were woken
+	small, large tier.LeaderJob[lastTurn]
+	sealing      tier.LeaderJob[requestedUpload]
 }
 
 // A lastTurn says what a partition was like when it was looked at. Nothing is due until it changes, or until retry.
 type lastTurn struct {
-	epoch  int32
 	config *config.Topic
 	live   *manifest.Index
 	retry  time.Time // zero: never
 }
 
+// A requestedUpload is the end of the sealed segments whose upload was last asked for.
+type requestedUpload struct{ end int64 }
+
 const (
+	// A pass has its inputs deleted, which the right database or a restored cluster may still name.
+	needs = tier.CurrentDatabase | tier.OwnedBucket
 	// burstBytes is how much is read or written at once.
 	burstBytes = 1 << 20
 	// defaultMemory is that of log.cleaner.dedupe.buffer.size.
@@ -50,9 +53,29 @@ const (
 )
 
 // New returns the Compactor of a broker.
-func New(s *tier.State, requestUpload tier.RequestUpload) *Compactor {
-	return &Compactor{State: s, requestUpload: requestUpload,
-		limit: rate.NewLimiter(rate.Inf, burstBytes), metrics: newMetrics(s.Config.Registerer)}
+func New(cfg Config) *Compactor {
+	c := &Compactor{Config: cfg, limit: rate.NewLimiter(rate.Inf, burstBytes), metrics: newMetrics(cfg.Registerer)}
+	c.small = c.newJob(true)
+	c.large = c.newJob(false)
+	c.sealing = tier.LeaderJob[requestedUpload]{Runner: cfg.Runner, Name: "compact", Needs: needs, Attempts: cfg.Seals,
+		Wants: func(p tier.LedPartition) bool { return c.isCompacted(p) }, Run: c.hurryUpload}
+	return c
+}
+
+// newJob returns the job for the small partitions, or for the others.
+func (c *Compactor) newJob(small bool) tier.LeaderJob[lastTurn] {
+	wants := func(p tier.LedPartition) bool {
+		if !c.isCompacted(p) || p.Log().Sealed() == 0 && p.Log().LocalStart() == 0 {
+			return false
+		}
+		live, _ := c.Catalog.Packed(p.Key())
+		return isSmall(live) == small
+	}
+	run := func(ctx context.Context, p tier.LedPartition, _ int32, last *lastTurn) error {
+		return c.takeTurn(ctx, p, small, last)
+	}
+	return tier.LeaderJob[lastTurn]{Runner: c.Runner, Name: "compact", Needs: needs, Attempts: c.Compactions,
+		Wants: wants, Run: run}
 }
 
 // limits bound one pass.
@@ -65,12 +88,12 @@ type limits struct {
 // limitsFor also sets the rate of all passes.
 func (c *Compactor) limitsFor(p tier.Partition) limits {
 	l := limits{memory: defaultMemory, scratchBytes: math.MaxInt64, blockEntries: blockEntries}
-	if c.Config.Cleaner != nil {
+	if c.Cleaner != nil {
 		var bytesPerSecond float64
-		l.memory, bytesPerSecond = c.Config.Cleaner()
+		l.memory, bytesPerSecond = c.Cleaner()
 		c.limit.SetLimit(rate.Limit(max(bytesPerSecond, 1)))
 	}
-	if total, _ := c.Config.Space(p.Log().DirPath()); total > 0 {
+	if total, _ := c.Space(p.Log().DirPath()); total > 0 {
 		l.scratchBytes = total / scratchShare
 	}
 	if c.Tune != nil {
@@ -82,62 +105,51 @@ func (c *Compactor) limitsFor(p tier.Partition) limits {
 // isSmall reports whether a partition is compacted within seconds.
 func isSmall(live *manifest.Index) bool { return live == nil || live.LogBytes <= replica.SmallLog }
 
-// isWanted reports whether p is to be compacted here. A deleted topic loses nothing: who restores it may change that.
-func (c *Compactor) isWanted(p tier.Partition) bool {
-	return p.Leading() && p.Config().CompactsInBucket() && !metadata.IsHidden(p.Topic()) && !c.Config.Refused() &&
-		!c.Ownership.Evicted() && !c.Unsupported.Compaction
+// isCompacted reports whether p's topic is to be compacted in the bucket. A deleted topic loses nothing: who restores
+// it may change that.
+func (c *Compactor) isCompacted(p tier.Partition) bool {
+	return p.Config().CompactsInBucket() && !metadata.IsHidden(p.Topic()) && !c.Unsupported
 }
 
 // CompactSmall compacts the small partitions that are due, one after another.
-func (c *Compactor) CompactSmall(ctx context.Context) (err error) {
-	sealing := c.hurryUploads()
-	c.small, err = c.compactEach(ctx, c.small, true)
-	return errors.Join(sealing, err)
+func (c *Compactor) CompactSmall(ctx context.Context) error {
+	sealErr := c.sealing.Pass(ctx)
+	if errors.Is(sealErr, jobs.ErrSkipped) {
+		return sealErr
+	}
+	return errors.Join(sealErr, c.small.Pass(ctx))
 }
 
 // CompactLarge compacts the other ones.
-func (c *Compactor) CompactLarge(ctx context.Context) (err error) {
-	c.large, err = c.compactEach(ctx, c.large, false)
-	return err
-}
+func (c *Compactor) CompactLarge(ctx context.Context) error { return c.large.Pass(ctx) }
 
-// compactEach returns the turns to pass as last the next time.
-func (c *Compactor) compactEach(ctx context.Context, last map[metadata.TopicPartition]lastTurn,
-	small bool) (map[metadata.TopicPartition]lastTurn, error) {
-	turns := map[metadata.TopicPartition]lastTurn{}
-	round := c.Compactions.Round()
-	c.Config.Partitions.Each(func(p *replica.Partition) {
-		if !c.isWanted(p) || p.Log().Sealed() == 0 && p.Log().LocalStart() == 0 {
-			return
-		}
-		live, _ := c.Catalog.Packed(p.Key())
-		if isSmall(live) != small {
-			return
-		}
+// takeTurn compacts p if it is due, unless nothing has changed since the last turn.
+func (c *Compactor) takeTurn(ctx context.Context, p tier.Partition, small bool, last *lastTurn) error {
+	live, _ := c.Catalog.Packed(p.Key())
+	now := lastTurn{config: p.Config(), live: live}
+	if last.holds(now) && !jobs.IsManual(ctx) {
+		return nil
+	}
 
-		now := lastTurn{epoch: p.LeaderEpoch(), config: p.Config(), live: live}
-		if was, known := last[p.Key()]; known && was.holds(now) && !jobs.IsManual(ctx) {
-			turns[p.Key()] = was
-			return
-		}
-		round.Do(ctx, p.Key(), now.epoch, func() error {
-			pause, err := c.compactIf(ctx, p, small)
-			if pause > 0 {
-				now.retry = time.Now().Add(pause)
-			}
-			if err == nil {
-				turns[p.Key()] = now
-			}
-			return c.classify(ctx, p, now.epoch, err)
-		})
-	})
-	c.Compactions.RetainOnly(c.Leads)
-	return turns, round.Wait(ctx)
+	*last = lastTurn{}
+	pause, err := c.compactIf(ctx, p, small)
+	if errors.Is(err, manifest.ErrStalePage) { // the next turn has the new rows
+		return tier.ErrPostponed
+	}
+	if err != nil {
+		return err
+	}
+
+	if pause > 0 {
+		now.retry = time.Now().Add(pause)
+	}
+	*last = now
+	return nil
 }
 
 // holds reports whether the result of t is still true for a partition that is like now.
 func (t lastTurn) holds(now lastTurn) bool {
-	return t.epoch == now.epoch && t.config == now.config && t.live == now.live && t.live != nil &&
+	return t.config == now.config && t.live == now.live && t.live != nil &&
 		(t.retry.IsZero() || time.Now().Before(t.retry))
 }
 
@@ -150,44 +162,35 @@ func (c *Compactor) compactIf(ctx context.Context, p tier.Partition, small bool)
 	return c.Compact(ctx, p)
 }
 
-// classify returns err if it is a failure, and counts it.
-func (c *Compactor) classify(ctx context.Context, p *replica.Partition, epoch int32, err error) error {
-	if err == nil || errors.Is(err, errPostponed) || errors.Is(err, manifest.ErrStalePage) || ctx.Err() != nil ||
-		tier.Overtaken(p, epoch, err) {
-		return nil
+// hurryUpload seals a segment that has waited for max.compaction.lag.ms. Those of small partitions are uploaded at
+// once, since only the bucket's are compacted.
+func (c *Compactor) hurryUpload(_ context.Context, p tier.LedPartition, _ int32, last *requestedUpload) error {
+	// A full disk that cannot seal needs the uploads all the more.
+	var sealErr error
+	if cfg := p.Config(); cfg.MaxCompactionLagMs < cfg.UploadMaxAgeMs {
+		sealErr = p.RollIfDue(time.Now(), config.Milliseconds(cfg.MaxCompactionLagMs))
 	}
-	c.Metrics.Errors.WithLabelValues("compact").Inc()
-	return err
+
+	live, _ := c.Catalog.Packed(p.Key())
+	if p.Log().Sealed() == 0 || !isSmall(live) {
+		return sealErr
+	}
+	end := stableSealedEnd(p)
+	isNew := end > last.end && (live == nil || end > live.To)
+	last.end = end
+	if !isNew {
+		return sealErr
+	}
+	return errors.Join(sealErr, c.RequestUpload(p, tier.UploadRequest{End: end, Reason: "compaction"}))
 }
 
-// hurryUploads seals the segments that have waited for max.compaction.lag.ms. Those of small partitions are uploaded at
-// once, since only the bucket's are compacted.
-func (c *Compactor) hurryUploads() (failed error) {
-	sealed := map[metadata.TopicPartition]int64{}
-	c.Config.Partitions.Each(func(p *replica.Partition) {
-		if !c.isWanted(p) {
-			return
+// stableSealedEnd returns the end of the sealed segments that wait for no transaction; 0: there are none.
+func stableSealedEnd(p tier.Partition) (end int64) {
+	stable := p.Offsets().LastStable
+	for _, s := range p.Log().Segments() {
+		if s.Sealed && s.EndOffset <= stable {
+			end = s.EndOffset
 		}
-		if cfg := p.Config(); cfg.MaxCompactionLagMs < cfg.UploadMaxAgeMs {
-			if err := p.RollIfDue(time.Now(), config.Milliseconds(cfg.MaxCompactionLagMs)); err != nil {
-				failed = err
-			}
-		}
-		live, _ := c.Catalog.Packed(p.Key())
-		if p.Log().Sealed() == 0 || !isSmall(live) {
-			return
-		}
-
-		stable := p.Offsets().LastStable
-		for _, s := range p.Log().Segments() {
-			if s.Sealed && s.EndOffset <= stable {
-				sealed[p.Key()] = s.EndOffset
-			}
-		}
-		if end := sealed[p.Key()]; end > c.sealed[p.Key()] && (live == nil || end > live.To) {
-			failed = errors.Join(failed, c.requestUpload(p, tier.UploadRequest{End: end, Reason: "compaction"}))
-		}
-	})
-	c.sealed = sealed
-	return failed
+	}
+	return end
 }

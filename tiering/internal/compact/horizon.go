@@ -27,7 +27,7 @@ func (t *turn) advanceHorizon(ctx context.Context) (retry time.Time, err error) 
 
 	left, err := t.Store.CompactionLeftovers(ctx, t.partition.Key(), t.state.Horizon.At, pending.At)
 	if err != nil || left.Undeleted {
-		return t.backlog.now.Add(min(t.Config.TaskInterval, t.Config.RetentionInterval)), err
+		return t.backlog.now.Add(min(t.TaskInterval, t.RetentionInterval)), err
 	}
 	for i := range left.Shared {
 		if err := t.PutTombstone(ctx, tombstone.Of(&left.Shared[i])); err != nil {
@@ -58,10 +58,10 @@ func (t *turn) horizon(ctx context.Context) (compaction.Horizon, error) {
 }
 
 func (t *turn) converted(ctx context.Context) (table.Converted, error) {
-	if t.Config.Converted == nil {
+	if t.Converted == nil {
 		return table.Converted{All: table.NoTable, Latest: table.NoTable}, nil
 	}
-	return t.Config.Converted(ctx, t.partition.Key())
+	return t.Converted(ctx, t.partition.Key())
 }
 
 // leavePending notes the horizon that a finished pass allows, unless an earlier one waits: it would never come into
@@ -73,7 +73,7 @@ func (t *turn) leavePending(ctx context.Context, offset int64) error {
 
 	// The pass has left out the segments below the log start. The horizon waits for them only if they are doomed by
 	// now.
-	first, err := t.Config.Manifest.LiveSegments(ctx, t.partition.Key(), 0, 1)
+	first, err := t.Manifest.LiveSegments(ctx, t.partition.Key(), 0, 1)
 	if err != nil || len(first) > 0 && first[0].EndOffset <= t.partition.Offsets().LogStart {
 		return err
 	}

@@ -111,7 +111,7 @@ func (t *turn) findUnconverted(ctx context.Context, o *obstacle) error {
 // in other partitions. It could not bring back the values that they have superseded.
 func (t *turn) findRecentCommits(ctx context.Context, o *obstacle) error {
 	hasMarkers := func(p commitlog.ProducerInfo) bool { return p.CoordinatorEpoch >= 0 }
-	if o.cleanable == 0 || t.Tail == nil || t.Unsupported.Tails || t.Config.TailInterval() == 0 || jobs.IsManual(ctx) ||
+	if o.cleanable == 0 || !t.ShipsTails() || jobs.IsManual(ctx) ||
 		!slices.ContainsFunc(t.partition.Log().Producers(), hasMarkers) {
 		return nil
 	}
@@ -122,7 +122,7 @@ func (t *turn) findRecentCommits(ctx context.Context, o *obstacle) error {
 
 	var lag time.Duration
 	for id, report := range reports {
-		if t.Config.Image().Live(id) {
+		if t.Image().Live(id) {
 			lag = max(lag, report.ReportAge+report.Age)
 		}
 	}

@@ -17,9 +17,6 @@ import (
 	"varve/tiering/internal/tier"
 )
 
-// errPostponed ends a pass without a failure. What it has done stays, and the next one scans again.
-var errPostponed = errors.New("the pass is postponed")
-
 // A pass compacts the inputs, which are the first live segments of a partition.
 type pass struct {
 	*Compactor
@@ -49,7 +46,8 @@ func (p *pass) newStore(maxBytes int64) *blockStore {
 	return &blockStore{blockBytes: p.limits.blockEntries * entryBytes, maxBytes: maxBytes, create: create}
 }
 
-// run returns errPostponed if the partition has changed under it, and errScratchFull if fewer inputs may succeed.
+// run returns tier.ErrPostponed if the partition has changed under it, and errScratchFull if fewer inputs may
+// succeed. What it has done by then stays, and the next pass scans again.
 func (p *pass) run(ctx context.Context) (outcome, error) {
 	store := p.newStore(math.MaxInt64)
 	defer store.close()
@@ -165,10 +163,11 @@ func (p *pass) publish(ctx context.Context, rows []metadata.RemoteSegment, built
 // checkInterval is how often a scan asks Postgres for erasures.
 const checkInterval = time.Second
 
-// checkWanted returns errPostponed if the pass has to end.
+// checkWanted returns tier.ErrPostponed if the pass has to end.
 func (p *pass) checkWanted(ctx context.Context) error {
-	if !p.isWanted(p.partition) || p.partition.LeaderEpoch() != p.epoch {
-		return errPostponed
+	isLeader := p.partition.Leading() && p.partition.LeaderEpoch() == p.epoch
+	if !isLeader || !p.isCompacted(p.partition) || !p.Runner.Allows(needs) {
+		return tier.ErrPostponed
 	}
 	if time.Since(p.lastCheck) < checkInterval {
 		return nil
@@ -178,15 +177,15 @@ func (p *pass) checkWanted(ctx context.Context) error {
 	// An erasure waits for the pass, and has to search its results.
 	erasing, err := p.Store.IsBeingErased(ctx, p.partition.Key().TopicID)
 	if err == nil && erasing {
-		return errPostponed
+		return tier.ErrPostponed
 	}
 	return err
 }
 
-// explain returns errPostponed if err is because an input was replaced or removed meanwhile. It has a damaged one
-// repaired.
+// explain returns tier.ErrPostponed if err is because an input was replaced or removed meanwhile. It has a damaged
+// one repaired.
 func (p *pass) explain(ctx context.Context, err error) error {
-	if errors.Is(err, errPostponed) || errors.Is(err, errScratchFull) || ctx.Err() != nil {
+	if errors.Is(err, tier.ErrPostponed) || errors.Is(err, errScratchFull) || ctx.Err() != nil {
 		return err
 	}
 
@@ -198,7 +197,7 @@ func (p *pass) explain(ctx context.Context, err error) error {
 	ids := manifest.SetOf(manifest.IDsOf(live))
 	isGone := func(in input) bool { return !ids[in.ID] && !p.hasReplaced(live, &in) }
 	if isOfInput && !ids[damaged.Row.ID] || !isOfInput && slices.ContainsFunc(p.inputs, isGone) {
-		return errPostponed
+		return tier.ErrPostponed
 	}
 
 	if row := p.NoteDamagedInput(ctx, err); row != nil {

@@ -112,7 +112,7 @@ func (t *turn) await(ctx context.Context, o obstacle) (retry time.Time, err erro
 	if o.cleanable < len(b.dirty) {
 		waited = b.now.Sub(b.dirty[o.cleanable].ChangedAt)
 	}
-	pause := min(max(waited/retryFraction, retryPause), t.Config.TaskInterval)
+	pause := min(max(waited/retryFraction, retryPause), t.TaskInterval)
 	return b.now.Add(pause), t.noteOverdue(ctx, what)
 }
 
@@ -145,14 +145,14 @@ func (t *turn) setOverdue(waitsFor string) {
 }
 
 func (t *turn) save(ctx context.Context) error {
-	leader := metadata.Fence{Leader: t.Config.Self, Epoch: t.epoch}
+	leader := metadata.Fence{Leader: t.Self, Epoch: t.epoch}
 	return t.Store.SaveCompactionState(ctx, t.partition.Key(), leader, t.state)
 }
 
 // compact runs a pass that takes the first n dirty segments, or as many as the disk has room for the keys of.
 func (t *turn) compact(ctx context.Context, n int) error {
-	if !t.Ownership.Confirm(ctx) {
-		return errPostponed
+	if !t.Runner.Confirm(ctx, needs) {
+		return tier.ErrPostponed
 	}
 	p, result, err := t.runPass(ctx, n)
 	for errors.Is(err, errScratchFull) && n/2 >= max(t.backlog.lastOfCopy(), 1) {
@@ -215,7 +215,7 @@ func (t *turn) noteFailure(ctx context.Context, p *pass, err error) error {
 		return nil
 	}
 	t.state.Budget.Bytes -= p.written
-	if !errors.Is(err, errPostponed) {
+	if !errors.Is(err, tier.ErrPostponed) {
 		t.setOverdue("the end of a failure: " + err.Error())
 	}
 	return t.save(ctx)

@@ -64,6 +64,7 @@ type State struct {
 	// The attempts of jobs that copy no records.
 	Digests     *Attempts
 	GapSearches *Attempts
+	Seals       *Attempts // for compaction
 
 	LeaderSlots *jobs.Limit // of uploads; no merge begins while one waits
 	LowOnSpace  atomic.Bool // some log directory has too little space, and no local copies left
@@ -138,6 +139,7 @@ func NewState(cfg Config) *State {
 	s.Compactions = s.NewAttempts(cfg.TaskInterval)
 	s.Digests = s.NewAttempts(cfg.TaskInterval)
 	s.GapSearches = s.NewAttempts(min(cfg.TaskInterval, GapInterval))
+	s.Seals = s.NewAttempts(min(cfg.TaskInterval, time.Second))
 	s.degradedLog.Interval = time.Minute
 	s.Deferral.Interval = max(cfg.TaskInterval, time.Second)
 	s.Removed.lag = cfg.StandbyLag
