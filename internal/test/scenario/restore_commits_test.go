@@ -91,7 +91,8 @@ func (p *pipeline) transact(producer *kgo.Client, oneEpoch bool, shippingBrokers
 	ctx, commit := p.t.Context(), p.random.IntN(5) > 0
 	p.must(nil, producer.BeginTransaction())
 	for _, i := range p.random.Perm(len(pipelineOutputs))[:1+p.random.IntN(3)] {
-		if p.write(producer, pipelineOutputs[i], p.next); commit {
+		p.write(producer, pipelineOutputs[i], p.next)
+		if commit {
 			p.written[pipelineOutputs[i]] = append(p.written[pipelineOutputs[i]], p.next)
 		}
 		p.t.Log(p.next, "to", pipelineOutputs[i])

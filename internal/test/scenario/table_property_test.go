@@ -147,7 +147,8 @@ func plainValue(v any) any {
 		}
 		maps.DeleteFunc(v, func(name string, x any) bool { return x == nil || strings.HasPrefix(name, "kafka_") })
 		for name := range v {
-			if v[name] = plainValue(v[name]); name == "string" { // a union's branch
+			v[name] = plainValue(v[name])
+			if name == "string" { // a union's branch
 				return v[name]
 			}
 		}
