@@ -108,6 +108,7 @@ func checkFile(fsys fs.FS, name string, probes *storeProbes) ([]Violation, error
 		f.checkPureRoom()
 	}
 	f.checkBucketUse()
+	f.checkTierJobs()
 	probes.collect(f)
 	return f.out, nil
 }
