@@ -1,5 +1,5 @@
 // Apicompare prints the changes between the modules in two directories: incompatible ones after "- ",
-// and additions after "+ ".
+// and new packages and top-level names after "+ ". Types other than interfaces may gain fields and methods.
 //
 // Unlike the apidiff command, it follows aliases of internal types, so their fields and methods are
 // compared, and it ignores where below internal a package lies.
@@ -43,14 +43,59 @@ func run(dirs []string) error {
 
 func changes(old, current *apidiff.Module) (lines []string) {
 	for _, c := range apidiff.ModuleChanges(old, current).Changes {
-		sign := "- "
-		if c.Compatible {
-			sign = "+ "
+		if !c.Compatible {
+			lines = append(lines, "- "+c.Message)
 		}
-		lines = append(lines, sign+c.Message)
 	}
+
+	for _, p := range current.Packages {
+		i := slices.IndexFunc(old.Packages, func(released *types.Package) bool { return released.Path() == p.Path() })
+		if i < 0 {
+			lines = append(lines, "+ package "+p.Path()+": added")
+			continue
+		}
+		dir := "." + strings.TrimPrefix(p.Path(), current.Path)
+		lines = append(lines, additions(dir, old.Packages[i].Scope(), p.Scope())...)
+	}
+
 	slices.Sort(lines)
 	return lines
+}
+
+// additions returns the lines for the new names of a package, and for the new methods of its sealed interfaces.
+func additions(dir string, old, current *types.Scope) (lines []string) {
+	for _, name := range current.Names() {
+		was, is := old.Lookup(name), current.Lookup(name)
+		switch {
+		case !is.Exported():
+		case was == nil:
+			lines = append(lines, fmt.Sprintf("+ %s.%s: added", dir, name))
+		case isSealed(was):
+			for _, method := range newMethods(was.Type(), is.Type()) {
+				lines = append(lines, fmt.Sprintf("- %s.%s.%s: added", dir, name, method))
+			}
+		}
+	}
+	return lines
+}
+
+// isSealed reports whether o names an interface with an unexported method. apidiff lets only those gain methods.
+func isSealed(o types.Object) bool {
+	_, isType := o.(*types.TypeName)
+	i, isInterface := o.Type().Underlying().(*types.Interface)
+	return isType && isInterface &&
+		slices.ContainsFunc(slices.Collect(i.Methods()), func(m *types.Func) bool { return !m.Exported() })
+}
+
+// newMethods returns the exported methods of current that old lacks.
+func newMethods(old, current types.Type) (names []string) {
+	released := types.NewMethodSet(old)
+	for m := range types.NewMethodSet(current).Methods() {
+		if m.Obj().Exported() && released.Lookup(nil, m.Obj().Name()) == nil {
+			names = append(names, m.Obj().Name())
+		}
+	}
+	return names
 }
 
 // read returns the public packages of a module.

@@ -1,8 +1,9 @@
 package main
 
 import (
+	"go/types"
 	"os"
-	"strings"
+	"slices"
 	"testing"
 	"testing/fstest"
 
@@ -30,22 +31,55 @@ func module(t *testing.T, dir, internal, public string) *apidiff.Module {
 
 func TestChanges(t *testing.T) {
 	t.Parallel()
-	const released = "type T struct{ A int }\n"
-	for name, c := range map[string]struct{ internal, public, want string }{
-		"only moved":         {released, "", ""},
-		"an internal name":   {released + "func F() {}", "", ""},
-		"a function":         {released, "func F() {}", "+ ./p.F: added"},
-		"an alias's field":   {"type T struct{ A, B int }", "", "T.B: added"},
-		"an alias's method":  {released + "func (T) M() {}", "", "T.M: added"},
-		"a field is removed": {"type T struct{}", "", "- ./p.T.A: removed"},
+	const (
+		plain  = "type T struct{ A int }\n"
+		open   = "type T interface{ A() }\n"
+		sealed = "type T interface{ a() }\n"
+	)
+	type source struct{ internal, public string }
+	for name, c := range map[string]struct {
+		old, current source
+		want         string
+	}{
+		"only moved":         {source{plain, ""}, source{plain, ""}, ""},
+		"an internal name":   {source{plain, ""}, source{plain + "func F() {}", ""}, ""},
+		"an unexported name": {source{plain, ""}, source{plain, "func f() {}"}, ""},
+		"a function":         {source{plain, ""}, source{plain, "func F() {}"}, "+ ./p.F: added"},
+		"a constant":         {source{plain, ""}, source{plain, "const C = 1"}, "+ ./p.C: added"},
+		"a type":             {source{plain, ""}, source{plain, "type S struct{ A int }"}, "+ ./p.S: added"},
+
+		"a field":            {source{plain, "type S struct{}"}, source{plain, "type S struct{ A int }"}, ""},
+		"a method":           {source{plain, "type S int"}, source{plain, "type S int\nfunc (*S) M() {}"}, ""},
+		"an alias's field":   {source{plain, ""}, source{"type T struct{ A, B int }", ""}, ""},
+		"an alias's method":  {source{plain, ""}, source{plain + "func (T) M() {}", ""}, ""},
+		"a field is removed": {source{plain, ""}, source{"type T struct{}", ""}, "- ./p.T.A: removed"},
+
+		"an interface's method": {source{plain, "type I interface{}"}, source{plain, "type I interface{ M() }"},
+			"- ./p.I.M: added"},
+		"an aliased interface's method": {source{open, ""}, source{"type T interface{ A(); M() }", ""},
+			"- ./internal/x/q.m/p.T.M: added"}, // .ci/apidiff drops the first package
+		"a sealed interface's method": {source{sealed, ""}, source{"type T interface{ a(); M() }", ""},
+			"- ./p.T.M: added"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			old, current := module(t, "internal/q", released, ""), module(t, "internal/x/q", c.internal, c.public)
-			got := strings.Join(changes(old, current), "\n")
-			if !strings.Contains(got, c.want) || c.want == "" && got != "" {
+			old := module(t, "internal/q", c.old.internal, c.old.public)
+			current := module(t, "internal/x/q", c.current.internal, c.current.public)
+			got := changes(old, current)
+			if c.want == "" && len(got) > 0 || c.want != "" && !slices.Contains(got, c.want) {
 				t.Errorf("%q, want %q", got, c.want)
 			}
 		})
+	}
+}
+
+func TestANewPackageIsReported(t *testing.T) {
+	t.Parallel()
+	old, current := module(t, "internal/q", "type T int", ""), module(t, "internal/q", "type T int", "")
+	current.Packages = append(current.Packages, types.NewPackage("m/r", "r"))
+
+	got := changes(old, current)
+	if want := []string{"+ package m/r: added"}; !slices.Equal(got, want) {
+		t.Errorf("%q, want %q", got, want)
 	}
 }
