@@ -24,7 +24,7 @@ version_from_git() {
   if described=$(git describe --tags --match 'v[0-9]*' 2>/dev/null); then
     sed -E 's/^v//; s/-([0-9]+)-(g[0-9a-f]+)$/+\1.\2/' <<<"$described"
   elif described=$(git rev-parse --short HEAD 2>/dev/null); then
-    echo "0.4.0+$(git rev-list --count HEAD).g$described" # the last release without a tag
+    echo "0.5.0+$(git rev-list --count HEAD).g$described" # the last release without a tag
   else
     fail "git does not know the version of this directory: set it, as in VERSION=1.2.3"
   fi

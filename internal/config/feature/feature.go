@@ -2,8 +2,8 @@
 // write a format that older ones cannot read only at the level that enables it, and only an
 // operator raises the level. Until then, going back to the older version is a restart.
 //
-// Levels 1 to 4 are released and closed: their brokers would not know a format that is added to them.
-// All new formats until the next release share level 5.
+// Levels 1 to 5 are released and closed: their brokers would not know a format that is added to them.
+// All new formats until the next release share level 6.
 //
 // To add a level, add a constant and its row in steps. Code that writes the new format asks
 // metadata.Image.CheckLevel first. Code that reads it must not ask: a restore from an earlier
@@ -54,7 +54,7 @@ const (
 	// BucketReplication lets topics replicate through the bucket. Older brokers would acknowledge too early.
 	BucketReplication = Takeover
 	// MirrorContexts lets a mirror have its own registry context. Older brokers would decode its records by the ids of
-	// the default one, and could not change its link.
+	// the default one, and could not change its link. It is what release 671b2324 supports.
 	MirrorContexts Level = 5
 	// BucketInSync lets the bucket join the ISR. Older brokers would neither take it out nor obey a fence.
 	BucketInSync = MirrorContexts
