@@ -42,6 +42,12 @@ func TestHistoryInPlace(t *testing.T) {
 		d.raise()
 		d.useHistory("late")
 		d.judgeLogs()
+
+		// Older releases are kept out by a constraint, which the brokers' role cannot add.
+		if r.level >= feature.Enforced && r.level < feature.Newest {
+			d.KillAll(t)
+			d.checkRefused(r)
+		}
 	})
 }
 
@@ -196,7 +202,9 @@ func (d *deployment) upgrade() {
 			d.must(err, os.WriteFile(d.config(id), append(settings, backupInterval+"=500\n"...), 0o600))
 		}
 	}
-	d.replaceBrokers(d.program, []int{1, 2, 3})
+	d.replaceBrokers(d.program, []int{1})
+	d.checkLevelWaits(d.release, true)
+	d.replaceBrokers(d.program, []int{2, 3})
 	d.awaitBackup()
 }
 
