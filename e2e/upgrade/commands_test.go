@@ -44,6 +44,7 @@ var (
 var flagValues = map[string]string{"int": "1", "int16": "1", "int32": "1", "int32Slice": "1", "float": "1",
 	"string": "x", "strings": "x", "stringArray": "x", "duration": "1s", "int64Slice": "1", "name": "x",
 	"regexp": "x", "version": "1", "percentage": "5%", "id": "1", "MB": "1",
+	"HOST": "x", "STEP": "add", "FILE": "x",
 	"--level value": "FULL", "--policy value": "LENIENT", "--mode value": "IMPORT"}
 
 // commandLines asks a program's help for the sub-commands below a path, each with all of its flags.

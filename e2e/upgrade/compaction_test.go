@@ -25,8 +25,8 @@ const changelog = "changelog"
 func TestACompactedLogIsHandedOver(t *testing.T) {
 	testenv.CI(t)
 	t.Parallel()
-	eachRelease(t, func(t *testing.T, r release) {
-		if !r.isNewest() {
+	eachReleaseBelow(t, feature.BucketCompaction, func(t *testing.T, r release) {
+		if r.level < feature.Takeover { // CI takes the last release that compacts on its disks
 			testenv.All(t)
 		}
 		d := deploy(t, r)

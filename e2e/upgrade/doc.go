@@ -7,8 +7,9 @@
 //	go test -tags e2e ./e2e/upgrade                              all releases
 //	go test -tags e2e ./e2e/upgrade -run TestUpgrade -logs -v    prints what the brokers said, too
 //
-// With VARVE_TEST_LEVEL=ci, the disks, database and bucket of every release are opened in place, formats 3 and 4 are
-// also restored from the bucket, and only the newest release is upgraded and rolled back under load.
+// With VARVE_TEST_LEVEL=ci, the disks, database and bucket of every release are opened in place, and its feature level
+// is raised. Formats 3 to 5 are also restored from the bucket. Only the newest release is upgraded and rolled back
+// under load, and only 0.4.0 hands a compacted log over.
 //
 // A new release is one more line in releases, and a test of its new formats.
 package upgrade

@@ -107,13 +107,7 @@ func (f *features) addOrders() {
 	for i := range f.schemas {
 		fields += fmt.Sprintf(`, {"name": "added%d", "type": "int", "default": 0}`, i)
 	}
-	path := filepath.Join(f.t.TempDir(), "order.avsc")
-	f.must(os.WriteFile(path, []byte(`{"type": "record", "name": "Order", "fields": [`+fields+`]}`), 0o600))
-	f.command("registry", "schema", "create", orders+"-value", "--schema", path)
-	var id uint32
-	_, err := fmt.Sscan(schemaID.FindStringSubmatch(f.command("registry", "schema", "get", orders+"-value",
-		"--format", "json"))[1], &id)
-	f.must(err)
+	id := f.register(orders, `{"type": "record", "name": "Order", "fields": [`+fields+`]}`)
 
 	records := f.batch(orders, "last")
 	for _, r := range records {
@@ -124,6 +118,19 @@ func (f *features) addOrders() {
 	client := f.newClient()
 	defer client.Close()
 	f.send(client, orders, false, records...)
+}
+
+// register adds an Avro schema for the values of a topic, and returns its id.
+func (d *deployment) register(name, schema string) (id uint32) {
+	d.t.Helper()
+	path := filepath.Join(d.t.TempDir(), "value.avsc")
+	d.must(os.WriteFile(path, []byte(schema), 0o600))
+	d.command("registry", "schema", "create", name+"-value", "--schema", path)
+
+	out := d.command("registry", "schema", "get", name+"-value", "--format", "json")
+	_, err := fmt.Sscan(schemaID.FindStringSubmatch(out)[1], &id)
+	d.must(err)
+	return id
 }
 
 var (

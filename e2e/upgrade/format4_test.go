@@ -79,17 +79,11 @@ type format4 struct {
 // deployFormat4 returns a cluster in which the release has stored each format.
 func deployFormat4(t *testing.T, r release) *format4 {
 	t.Helper()
-	source := &deployment{cluster: &cluster{t: t}, level: r.level, topics: map[string]*topic{}}
-	source.Cluster = testcluster.StartCluster(t, t.TempDir(), 1, testcluster.Program(r.program(t)))
-	source.connect()
-	source.create(mirrored)
+	source := deploySource(t, r)
 	source.fill(mirrored)
 	source.commit(mirrored)
 
-	dir := t.TempDir()
-	clientFile := "bootstrap.servers=" + source.Bootstrap()
-	source.must(os.WriteFile(filepath.Join(dir, link+".properties"), []byte(clientFile), 0o600))
-	f := &format4{deployment: deploy(t, r, testcluster.Set("varve.mirror.sources.dir", dir)), source: source}
+	f := &format4{deployment: deploy(t, r, source.asSource()), source: source}
 	f.varve("mirror", "create", link, "--set", fastUploads)
 	f.topics[mirrored] = source.topics[mirrored]
 
@@ -107,6 +101,29 @@ func deployFormat4(t *testing.T, r release) *format4 {
 	f.checkLatestValues()
 	f.use("released")
 	return f
+}
+
+// deploySource returns one broker of a release, with the empty topic that a mirror is to follow.
+func deploySource(t *testing.T, r release, more ...testcluster.ClusterOption) *deployment {
+	t.Helper()
+	d := &deployment{cluster: &cluster{t: t}, program: r.program(t), level: r.level, topics: map[string]*topic{}}
+	d.Cluster = testcluster.StartCluster(t, t.TempDir(), 1, append(more, testcluster.Program(d.program))...)
+	d.connect()
+	d.create(mirrored)
+	return d
+}
+
+// asSource gives another cluster the client file with which it reaches d, and its registry if it has one.
+func (d *deployment) asSource() testcluster.ClusterOption {
+	d.t.Helper()
+	clientFile := "bootstrap.servers=" + d.Bootstrap()
+	if registry := d.Broker(1).Registry; registry != "" {
+		clientFile += "\nschema.registry.url=" + registry
+	}
+
+	dir := d.t.TempDir()
+	d.must(os.WriteFile(filepath.Join(dir, link+".properties"), []byte(clientFile), 0o600))
+	return testcluster.Set("varve.mirror.sources.dir", dir)
 }
 
 // use adds to each feature, and compares all that it has with the model.

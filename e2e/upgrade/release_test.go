@@ -3,6 +3,7 @@
 package upgrade
 
 import (
+	"crypto/sha256"
 	"fmt"
 	"os"
 	"os/exec"
@@ -28,6 +29,7 @@ var releases = []release{
 	{commit: "86d9cafb5c69821a9d9fbc0e7829010fdc4d424b", schema: 28, level: feature.Transactions},
 	{commit: "cb6c68d2ae535b29a892763f00328a1da65984bb", schema: 43, level: feature.Enforced},
 	{commit: "5ea2d264d252043682bec1fbbcda7c38ee3b4f28", schema: 58, level: feature.Takeover},
+	{commit: "671b2324041d34d97dec9fb6db637e017339cbc9", schema: 63, level: feature.MirrorContexts},
 }
 
 func (r release) String() string { return r.commit[:7] }
@@ -42,15 +44,27 @@ func eachRelease(t *testing.T, test func(t *testing.T, r release)) {
 // eachReleaseFrom runs a test for every release that supports a level.
 func eachReleaseFrom(t *testing.T, level feature.Level, test func(t *testing.T, r release)) {
 	for _, r := range releases {
-		if r.level < level {
-			continue
+		if r.level >= level {
+			r.run(t, test)
 		}
-		t.Run(r.String(), func(t *testing.T) {
-			t.Parallel()
-			r.require(t)
-			test(t, r)
-		})
 	}
+}
+
+// eachReleaseBelow runs a test for every release that does not support a level.
+func eachReleaseBelow(t *testing.T, level feature.Level, test func(t *testing.T, r release)) {
+	for _, r := range releases {
+		if r.level < level {
+			r.run(t, test)
+		}
+	}
+}
+
+func (r release) run(t *testing.T, test func(t *testing.T, r release)) {
+	t.Run(r.String(), func(t *testing.T) {
+		t.Parallel()
+		r.require(t)
+		test(t, r)
+	})
 }
 
 // require ends the test when this clone lacks the release. It does not skip it: nobody reads what
@@ -74,14 +88,29 @@ func (r release) file(t *testing.T, path string) string {
 	return text
 }
 
-// building has a *sync.Mutex for each release, so that parallel tests build it once.
+// building has a *sync.Mutex for each binary, so that parallel tests build it once.
 var building sync.Map
 
 // program is the release's binary. It is built once, and kept in the user's cache. With -trimpath the build
 // shares dependencies and unchanged packages with that of this tree.
 func (r release) program(t *testing.T) string {
 	t.Helper()
-	mu, _ := building.LoadOrStore(r, new(sync.Mutex))
+	return r.build(t, "varve-"+r.commit)
+}
+
+// patchedProgram is program with a patch from testdata, for a state that no test can bring about deterministically.
+func (r release) patchedProgram(t *testing.T, patch string) string {
+	t.Helper()
+	patch = filepath.Join("e2e", "upgrade", "testdata", patch)
+	name := fmt.Sprintf("varve-%s-%.6x", r.commit, sha256.Sum256([]byte(page(t, patch))))
+	return r.build(t, name, []string{"git", "apply", filepath.Join(testcluster.Root(t), patch)})
+}
+
+// build returns the cached binary of that name. If there is none, it compiles the release's source, after it has run
+// the commands of edits there.
+func (r release) build(t *testing.T, name string, edits ...[]string) string {
+	t.Helper()
+	mu, _ := building.LoadOrStore(name, new(sync.Mutex))
 	mu.(*sync.Mutex).Lock()
 	defer mu.(*sync.Mutex).Unlock()
 
@@ -90,7 +119,7 @@ func (r release) program(t *testing.T) string {
 		t.Fatal(err)
 	}
 	dir := filepath.Join(cache, "varve", "releases")
-	path := filepath.Join(dir, "varve-"+r.commit)
+	path := filepath.Join(dir, name)
 	if _, err := os.Stat(path); err == nil {
 		return path
 	}
@@ -107,9 +136,10 @@ func (r release) program(t *testing.T) string {
 
 	// Another process may build it, too: each has a file of its own until the binary is whole.
 	built := fmt.Sprintf("%s.%d", path, os.Getpid())
-	for _, command := range [][]string{{"tar", "-xf", archive},
-		{"go", "build", "-buildvcs=false", "-trimpath", "-ldflags", "-X main.version=" + r.String(),
-			"-o", built, "./cmd/varve"}} {
+	commands := append([][]string{{"tar", "-xf", archive}}, edits...)
+	commands = append(commands, []string{"go", "build", "-buildvcs=false", "-trimpath",
+		"-ldflags", "-X main.version=" + r.String(), "-o", built, "./cmd/varve"})
+	for _, command := range commands {
 		cmd := exec.Command(command[0], command[1:]...)
 		cmd.Dir = source
 		cmd.Env = append(os.Environ(), "CGO_ENABLED=0")

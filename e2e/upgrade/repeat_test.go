@@ -22,6 +22,9 @@ type sentBatch struct {
 	offset    int64
 }
 
+// sentRecords is how many records a sentBatch has.
+const sentRecords = 2
+
 // sendBatch writes the first batch of a new idempotent producer. Its id must be one that nobody
 // ever had, else the records of two producers would pass for repetitions of each other.
 func (c *cluster) sendBatch(topic string, p int32) {

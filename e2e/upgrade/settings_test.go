@@ -66,7 +66,8 @@ var givenEmpty = regexp.MustCompile(`^(ssl\.|sasl\.|authorizer\.|delegation\.|in
 	`mirror\.sources\.|table\.(sort|value)\.))`)
 
 // hidden are the settings that a broker describes to no client.
-var hidden = []string{"sasl.jaas.config", "varve.metadata.password.command", "varve.metadata.password.file"}
+var hidden = []string{"sasl.jaas.config", "varve.metadata.password.command", "varve.metadata.password.file",
+	"varve.metadata.password.rds"}
 
 // TestEverySetting gives the new build every setting that a release knew, with the value that was
 // its default: of a broker in a file, and of a topic when it is made.

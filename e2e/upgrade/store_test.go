@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"varve/internal/config/feature"
 	"varve/internal/test/testcluster"
 )
 
@@ -49,7 +50,7 @@ const (
 // store makes topics of every layout, writes every kind of record to them, and has groups commit
 // offsets. It returns when the tier and the cleaner have done all that there is to do, so that
 // nothing but a fault changes any of it later.
-func (c *cluster) store(phase string) {
+func (c *cluster) store(phase string, level feature.Level) {
 	c.t.Helper()
 	begun := time.Now()
 	var names []string
@@ -79,7 +80,11 @@ func (c *cluster) store(phase string) {
 	c.commitOffsets(phase, names)
 
 	c.awaitBucketOnly(phase + "-tiered")
-	c.awaitCompacted(written)
+	if level < feature.BucketCompaction {
+		c.awaitCompacted(written)
+	} else {
+		c.awaitCompactedInBucket(phase + "-compacted")
+	}
 	c.t.Logf("%s: stored in %v", phase, time.Since(begun).Round(100*time.Millisecond))
 }
 
@@ -177,6 +182,20 @@ func (c *cluster) awaitCompacted(written time.Time) {
 			if last < float64(settled.UnixMilli())/1000 || dirty > 0 {
 				return fmt.Errorf("broker %d: the cleaner looked last at %.1f, and %.0f%% are dirty", i+1, last, dirty)
 			}
+		}
+		return nil
+	})
+}
+
+// awaitCompactedInBucket waits until consumers get one record for each key of a topic, and the last batch.
+func (c *cluster) awaitCompactedInBucket(topic string) {
+	c.t.Helper()
+	ends := c.list(c.admin.ListEndOffsets, topic)
+	testcluster.Eventually(c.t, wait, func() error {
+		records := state{}
+		c.addRecords(records, "record", ends)
+		if want := keys + sentRecords; len(records) != want {
+			return fmt.Errorf("%s has %d records, want %d", topic, len(records), want)
 		}
 		return nil
 	})

@@ -75,14 +75,20 @@ func (t *topic) note(s state, name string, r *kgo.Record) {
 	}
 }
 
+// create makes a topic with a replica on every broker.
 func (d *deployment) create(name string, settings ...string) {
+	d.t.Helper()
+	d.createWithReplicas(name, len(d.Brokers()), settings...)
+}
+
+func (d *deployment) createWithReplicas(name string, replicas int, settings ...string) {
 	d.t.Helper()
 	configs := map[string]*string{}
 	for _, setting := range settings {
 		key, value, _ := strings.Cut(setting, "=")
 		configs[key] = &value
 	}
-	_, err := d.admin.CreateTopic(d.t.Context(), 1, int16(len(d.Brokers())), configs, name)
+	_, err := d.admin.CreateTopic(d.t.Context(), 1, int16(replicas), configs, name)
 	d.must(err)
 	d.topics[name] = &topic{compacted: slices.Contains(settings, compact)}
 }

@@ -26,7 +26,7 @@ func TestUpgrade(t *testing.T) {
 		built := testcluster.Binary(t)
 		c := startRelease(t, r)
 		c.placeTransactions(released)
-		c.store("released")
+		c.store("released", r.level)
 		clients := c.startLive()
 		before := c.state()
 		known := before
@@ -68,7 +68,7 @@ func TestUpgrade(t *testing.T) {
 
 			// What one version writes, the other must read. CI has each of them write once.
 			if testenv.IsAll() || step.name == "upgraded" {
-				c.store(step.name)
+				c.store(step.name, r.level)
 				before = c.state()
 			}
 		}
