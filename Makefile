@@ -15,9 +15,9 @@ GO_TEST = AWS_EC2_METADATA_DISABLED=true $(GOTESTSUM) --format $(if $(filter -v,
 PARALLEL = -p $$(($$(getconf _NPROCESSORS_ONLN) + 1)) -parallel 4
 
 # Go compiles and links a binary for each package, however quick its tests are. So make test has a fixed list: the
-# scenarios of every feature, and the data path.
-CORE = ./internal/test/scenario ./server ./tiering ./backup ./commitlog/... ./replica/... ./ingest ./fetch ./metadata \
-  ./membership ./coordinator/... ./tiering/internal/... ./tiering/cache ./tiering/file
+# scenarios of every feature, and the data path. The longest packages begin first.
+CORE = ./internal/test/scenario ./server ./tiering ./coordinator/... ./commitlog/... ./backup ./replica/... ./ingest \
+  ./fetch ./metadata ./membership ./tiering/internal/... ./tiering/cache ./tiering/file
 PACKAGES = ./...
 test: PACKAGES = $(CORE)
 
