@@ -147,6 +147,10 @@ func (c *simChecker) acknowledged(p *simProcess, x simProduced) {
 	if x.record.id == 0 || c.blind() || c.givingUp || p.role.epoch < c.unclean {
 		return
 	}
+	if int(x.offset) >= len(c.facts) {
+		c.lost("broker %d acknowledges record %d at offset %d, which is not committed", p.id, x.record.id, x.offset)
+		return
+	}
 	if fact := c.facts[x.offset]; fact.record != x.record {
 		c.lost("broker %d acknowledges record %d at offset %d, where clients were told of %s", p.id, x.record.id,
 			x.offset, fact)
