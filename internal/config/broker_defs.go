@@ -190,8 +190,8 @@ func tierTable() []Def {
 	const anyLong = math.MaxInt64
 	return []Def{
 		brokerNumber("varve.tier.cache.bytes", Long, "1073741824", false, 0, anyLong,
-			"Disk cache of chunks that were read from the bucket more than once, in bytes; it lies in the first of "+
-				"log.dirs, and takes at most a tenth of one below 10 GiB. 0: none."),
+			"Disk cache of chunks that were read from the bucket more than once, or had to leave memory unread, "+
+				"in bytes; it lies in the first of log.dirs, and takes at most a tenth of one below 10 GiB. 0: none."),
 		brokerNumber("remote.log.manager.copy.max.bytes.per.second", Long, "9223372036854775807", true, 1, anyLong,
 			"Most bytes per second that a broker uploads, on average. As in Kafka, it waits between segments."),
 		brokerNumber("remote.log.manager.fetch.max.bytes.per.second", Long, "9223372036854775807", true, 1, anyLong,
@@ -220,7 +220,7 @@ func tierTable() []Def {
 				"a topic, and the bucket has a copy. false: they are only on the disks."),
 		brokerNumber("varve.tier.cache.memory.bytes", Long, "67108864", false, 0, anyLong,
 			"Memory for chunks read from the bucket, in bytes. Unless it is set, they may take a quarter of the "+
-				"memory budget, at most 1 GiB."),
+				"memory budget up to 4 GiB, and an eighth of the rest."),
 	}
 }
 

@@ -31,6 +31,7 @@ func (d *Disk) ClearUnpinned() error {
 	d.mu.files = lru.List[Key, int64]{}
 	d.mu.seen = lru.List[Key, int64]{}
 	d.mu.Unlock()
+	d.generation.Add(1)
 
 	entries, err := d.fs.ReadDir(d.dir)
 	if err != nil {
@@ -47,15 +48,12 @@ func (d *Disk) ClearUnpinned() error {
 	return d.fs.SyncDir(d.dir)
 }
 
-// storeIfSeen is store, unless the cache has forgotten the chunk since it was offered.
-func (d *Disk) storeIfSeen(w write) error {
+// storeIfCurrent is store, unless the cache was cleared since the chunk was offered, or has it by now.
+func (d *Disk) storeIfCurrent(w write) error {
 	d.writing.Lock()
 	defer d.writing.Unlock()
 
-	d.mu.Lock()
-	seen := d.mu.seen.Has(w.key)
-	d.mu.Unlock()
-	if !seen {
+	if w.generation != d.Generation() || d.Has(w.key) || d.IsPinned(w.key) {
 		return nil
 	}
 	return d.store(w)

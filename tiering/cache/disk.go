@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/google/uuid"
@@ -26,6 +27,8 @@ const (
 	maxQueue = 4
 	// failurePause is how long nothing is written after a write failed, as it does on a full disk.
 	failurePause = time.Minute
+	// keepTimeout is for how long a disk that hangs can hold up a read from the bucket.
+	keepTimeout = time.Second
 	// pieceBytes is how much of a chunk a producer's sync may have to wait for.
 	pieceBytes = 256 << 10
 	// maxPause bounds the wait after a chunk, which Close has to sit out.
@@ -74,7 +77,8 @@ type Disk struct {
 	writer sync.WaitGroup
 	// writing is held, also over I/O, while a chunk is written or the cache is cleared. Readers do
 	// not take it.
-	writing sync.Mutex
+	writing    sync.Mutex
+	generation atomic.Int64 // see Generation; it changes under writing
 
 	mu struct {
 		sync.Mutex
@@ -89,8 +93,9 @@ type Disk struct {
 }
 
 type write struct {
-	key  Key
-	data []byte
+	key        Key
+	data       []byte
+	generation int64 // the write is void once that is over
 }
 
 // Options of a disk cache.
@@ -169,7 +174,7 @@ func (d *Disk) load() error {
 	return d.evict()
 }
 
-// Close writes what waits to be written and ends the cache. It comes after the last Offer.
+// Close writes what waits to be written and ends the cache. It comes after the last Offer and Keep.
 func (d *Disk) Close() {
 	if d == nil {
 		return
@@ -222,6 +227,7 @@ func (d *Disk) Offer(k Key, data []byte) { d.offer(k, data, false) }
 func (d *Disk) OfferReplayed(k Key, data []byte) { d.offer(k, data, true) }
 
 func (d *Disk) offer(k Key, data []byte, replayed bool) {
+	generation := d.Generation()
 	if d == nil || !d.admit(k, int64(len(data)), replayed) {
 		return
 	}
@@ -229,9 +235,35 @@ func (d *Disk) offer(k Key, data []byte, replayed bool) {
 	// A consumer waits for this chunk, and must not wait for the disk, too. A chunk
 	// that finds the queue full is offered again when the bucket brings it again.
 	select {
-	case d.writes <- write{k, data}:
+	case d.writes <- write{k, data, generation}:
 	default:
 	}
+}
+
+// Keep stores a chunk that leaves memory before its consumer has read it, also if the bucket has brought it only once.
+// It waits for room in the queue, for keepTimeout at most. data may not be changed afterwards.
+//
+// generation is the Generation from before the caller learned that the segment is live. If that is over, nothing is
+// stored: an erasure may have emptied the cache since.
+func (d *Disk) Keep(generation int64, k Key, data []byte) {
+	if d == nil || generation != d.Generation() || int64(len(data)) > d.capacity || d.Has(k) || d.IsPinned(k) {
+		return
+	}
+
+	timeout := time.NewTimer(keepTimeout)
+	defer timeout.Stop()
+	select {
+	case d.writes <- write{k, data, generation}:
+	case <-timeout.C:
+	}
+}
+
+// Generation is never negative, and changes whenever the unpinned chunks are cleared.
+func (d *Disk) Generation() int64 {
+	if d == nil {
+		return 0
+	}
+	return d.generation.Load()
 }
 
 // admit notes that a chunk was offered. keep is true if it was offered before, and is not in the
@@ -264,7 +296,7 @@ func (d *Disk) write() {
 		if began.Before(paused) {
 			continue
 		}
-		if err := d.storeIfSeen(w); err != nil {
+		if err := d.storeIfCurrent(w); err != nil {
 			paused = time.Now().Add(failurePause)
 			d.log.Warn("disk cache of the tier not written", "dir", d.dir, "error", err,
 				"hint", "reads come from the bucket; it is tried again in a minute")

@@ -11,6 +11,8 @@
 // A replay that is longer than the cache writes nothing either when it is repeated, unless another reader follows it
 // within the cache's capacity.
 //
+// A chunk that has to leave memory before its consumer has read it goes to disk at once.
+//
 // Up to half of the capacity may be pinned. Such files are synced, belong to a partition, and are never evicted.
 //
 // The directory is the cache's own and may be deleted while the broker is stopped.
