@@ -62,6 +62,10 @@ func NewBudget(cfg Config) Budget {
 	}
 	requests := share(cfg.RequestBytes, 8)
 	history := share(cfg.HistoryBytes, 4)
+	if cfg.HistoryBytes <= 0 {
+		// No page cache has what is read from the bucket, so this share goes on growing, at half the rate.
+		history += max(cfg.Limit-4*maxShare, 0) / 8
+	}
 
 	f := promauto.With(cfg.Registerer)
 	f.NewGauge(prometheus.GaugeOpts{Name: "varve_memory_limit_bytes",

@@ -37,7 +37,7 @@ func TestSettingsReplaceShares(t *testing.T) {
 	t.Parallel()
 	for cfg, want := range map[Config][2]int64{
 		{Limit: 512 << 20, RequestBytes: -1}:                    {64 << 20, 128 << 20},
-		{Limit: 64 << 30}:                                       {1 << 30, 1 << 30},
+		{Limit: 64 << 30}:                                       {1 << 30, 1<<30 + 60<<30/8},
 		{Limit: 512 << 20, RequestBytes: 100, HistoryBytes: 50}: {100, 50},
 	} {
 		b := NewBudget(cfg)
