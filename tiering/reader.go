@@ -61,6 +61,13 @@ func (r *Reader) Read(tp metadata.TopicPartition, offset, upTo int64, maxBytes i
 	return r.reader.Read(tp, offset, upTo, maxBytes, minOne)
 }
 
+// ReadFor is Read for the consumer on the connection whose end closes closed. Its partitions take turns if memory has
+// no room for a chunk of each.
+func (r *Reader) ReadFor(closed <-chan struct{}, tp metadata.TopicPartition, offset, upTo int64, maxBytes int,
+	minOne bool) (s commitlog.Slice, wait <-chan struct{}, err error) {
+	return r.reader.ReadFor(closed, tp, offset, upTo, maxBytes, minOne)
+}
+
 // NewestTime implements fetch.RemoteReader.
 func (r *Reader) NewestTime(ctx context.Context, tp metadata.TopicPartition, from, upTo int64) (int64, error) {
 	return r.reader.NewestTime(ctx, tp, from, upTo)

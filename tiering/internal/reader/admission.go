@@ -1,6 +1,7 @@
 package reader
 
 import (
+	"cmp"
 	"context"
 	"time"
 )
@@ -11,6 +12,8 @@ const (
 	// admitInterval is how often waiting loads look for what time alone brings: chunks whose readers
 	// have gone, and credit under the rate limit.
 	admitInterval = 100 * time.Millisecond
+	// One part in fastShare of the room is for fast consumers if they need it, whatever slow ones hold.
+	fastShare = 4
 )
 
 // A class is a kind of reader. Each has its own queue for memory, and the one that has least goes
@@ -30,9 +33,47 @@ type load struct {
 	size       int64
 	compressed int64 // the part of size that is needed only until the chunk is decompressed
 	class      class
-	onDisk     bool          // it costs nothing under the rate limit
-	admitted   chan struct{} // closed when it has its memory
-	others     int           // loads that were under way then
+	onDisk     bool // it costs nothing under the rate limit
+
+	claim          *claim // nil for a search
+	isAhead        bool   // of the chunk that the consumer is at
+	diskGeneration int64
+
+	admitted chan struct{} // closed when it has its memory, or is dropped
+
+	// These are set by then.
+	dropped   bool     // its consumer has gone
+	others    int      // loads that were under way
+	displaced []*entry // unread chunks that have given way to it
+}
+
+func (l *load) chunkBytes() int64 { return l.size - l.compressed }
+
+// storedBytes returns how much the bucket sends for l.
+func (l *load) storedBytes() int64 { return cmp.Or(l.compressed, l.size) }
+
+// fitsNowLocked reports whether l would be admitted at once, without a wanted chunk giving way.
+func (c *chunkCache) fitsNowLocked(l *load) bool {
+	m := &c.mu
+	for _, queue := range m.queues {
+		if len(queue) > 0 {
+			return false
+		}
+	}
+	return m.loads < maxLoads && m.loading+l.size <= c.maxLoading && c.neededLocked()+l.size <= c.room &&
+		!c.throttle.Exceeded()
+}
+
+// retryLater returns when a consumer asks again whose load was refused.
+func (c *chunkCache) retryLater() <-chan struct{} {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.mu.retry == nil || isClosed(c.mu.retry) {
+		retry := make(chan struct{})
+		time.AfterFunc(admitInterval, func() { close(retry) })
+		c.mu.retry = retry
+	}
+	return c.mu.retry
 }
 
 // enqueue asks for the memory of l. The caller goes on with await.
@@ -40,21 +81,26 @@ func (c *chunkCache) enqueue(l *load) {
 	l.admitted = make(chan struct{})
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	if l.claim != nil {
+		l.claim.consumer.loads++
+		c.holdLocked(l.claim, l.chunkBytes())
+	}
 	c.mu.queues[l.class] = append(c.mu.queues[l.class], l)
 	c.admitLocked()
 }
 
-// await waits until l has its memory; complete must follow. It returns false if ctx has ended, which
-// must be the end of the cache, too.
+// await waits until l has its memory; complete must follow. It returns false if l was dropped, or if ctx
+// has ended, which must be the end of the cache, too.
 func (c *chunkCache) await(ctx context.Context, l *load) bool {
 	for tick := time.Tick(admitInterval); ; {
 		select {
 		case <-l.admitted:
-			return true
+			return !l.dropped
 		case <-ctx.Done():
 			return false
 		case <-tick:
 			c.mu.Lock()
+			c.sweepLocked(time.Now())
 			c.admitLocked()
 			c.mu.Unlock()
 		}
@@ -69,23 +115,48 @@ func (c *chunkCache) complete(l *load, data []byte) {
 	m.loads--
 	m.loading -= l.size
 	m.byClass[l.class] -= l.size
+	if l.class == classSearch {
+		m.searches--
+	}
+	c.endLoadLocked(l)
+
 	if data != nil {
-		e := &entry{key: l.key, data: data, class: l.class}
+		e := &entry{key: l.key, data: data, class: l.class, diskGeneration: l.diskGeneration}
+		if k := l.claim; k != nil && k.ended {
+			e.abandoned = true
+		} else if k != nil {
+			c.holdLocked(k, e.size())
+			k.add(e)
+		}
 		m.entries[l.key] = e
 		c.linkLocked(e)
 	}
 	c.admitLocked()
 }
 
+// endLoadLocked takes l from the account of its consumer.
+func (c *chunkCache) endLoadLocked(l *load) {
+	if l.claim != nil {
+		l.claim.consumer.loads--
+		c.holdLocked(l.claim, -l.chunkBytes())
+	}
+}
+
 // admitLocked lets in the waiting loads that fit.
 func (c *chunkCache) admitLocked() {
 	for m := &c.mu; m.loads < maxLoads; {
 		l := c.nextLoadLocked()
-		if l == nil || m.loads > 0 && m.loading+l.size > c.maxLoading || !c.makeRoomLocked(l.size) {
+		if l != nil && l.isUnwanted() {
+			c.dropLocked(l)
+			continue
+		}
+		if l == nil || m.loads > 0 && m.loading+l.size > c.maxLoading || !c.makeRoomLocked(l) {
 			return
 		}
-		if l.class != classSearch && !l.onDisk {
-			c.throttle.Charge(l.size - l.compressed)
+		if l.class == classSearch {
+			m.searches++
+		} else if !l.onDisk {
+			c.throttle.Charge(l.storedBytes())
 		}
 
 		m.queues[l.class] = m.queues[l.class][1:]
@@ -96,6 +167,17 @@ func (c *chunkCache) admitLocked() {
 		m.lastClass = l.class
 		close(l.admitted)
 	}
+}
+
+// isUnwanted reports whether the connection that has asked for l is closed.
+func (l *load) isUnwanted() bool { return l.claim != nil && l.claim.consumer.id.hasGone() }
+
+// dropLocked ends l, which is the first of its queue. Others that wait for the chunk ask for it themselves then.
+func (c *chunkCache) dropLocked(l *load) {
+	c.mu.queues[l.class] = c.mu.queues[l.class][1:]
+	c.endLoadLocked(l)
+	l.dropped = true
+	close(l.admitted)
 }
 
 // nextLoadLocked returns the load whose turn it is, or nil. Classes with equal memory take turns.

@@ -16,10 +16,12 @@ type chunkKey = cache.Key
 
 const (
 	// defaultWantedFor is how long after its last use a chunk that nobody has read to its end keeps
-	// its place.
+	// its place, even if there are more consumers than chunks.
 	defaultWantedFor = 500 * time.Millisecond
 	// maxRenewals is how many times that long a reader can keep a chunk for whose memory others wait.
 	maxRenewals = 4
+	// maxAbandonedTime is after how long nobody is expected back for a chunk: the default max.poll.interval.ms.
+	maxAbandonedTime = 5 * time.Minute
 	// maxCopyRoom bounds the memory that is set aside for copies.
 	maxCopyRoom = 64 << 20
 )
@@ -28,8 +30,8 @@ const (
 // memory, and unsent responses.
 //
 // A consumer that has a chunk fetched comes back for it, and reads in order. So a chunk is wanted
-// until somebody has read it to its end, and does not give way to a new one meanwhile. Otherwise many
-// consumers would push out each other's chunks, and fetch each several times to read it once.
+// until somebody has read it to its end, or its consumer has abandoned it (consumers.go). It gives way
+// only to a load that cannot wait, if no other chunk is left.
 //
 // A response pins the chunks that it points into. Clients may stall, so only about half of the room
 // can be pinned. Further responses are copies, which get smaller the more of them are unsent.
@@ -39,36 +41,45 @@ type chunkCache struct {
 	room, copyRoom int64 // bytes for chunks and for copies: together the capacity
 	maxLoading     int64 // bytes of room
 	wantedFor      time.Duration
+	hasDisk        bool // a disk cache takes the unread chunks that give way
 	throttle       objstore.Throttle
 
 	mu struct {
 		sync.Mutex
 		entries map[chunkKey]*entry
 		// An entry without pins is in one of these. Overdue ones have used up their renewals.
-		wanted, overdue, done entryList
+		wanted, overdue, abandoned, done entryList
 
-		loading, pinned, copied int64 // bytes
-		loads, copies           int
+		loading, pinned, copied int64         // bytes
+		loads, searches, copies int           // searches are among the loads
 		released                chan struct{} // closed when a response is; nil: nobody waits for that
 
 		queues    [classCount][]*load
 		byClass   [classCount]int64 // bytes that are loading or wanted
 		lastClass class             // of the last load that was admitted
+		retry     chan struct{}     // see retryLater; nil: nobody waits for that
+
+		consumers map[consumerID]*consumer
+		held      int64 // bytes of all claims
+		holders   int   // consumers that hold some
+		swept     time.Time
 	}
 }
 
 type entryList = lru.List[chunkKey, *entry]
 
-// An entry is a chunk in memory. Its key, data and class never change; the rest is under the lock.
+// An entry is a chunk in memory. The fields of its first paragraph never change; the rest is under the lock.
 type entry struct {
-	key   chunkKey
-	data  []byte
-	class class
+	key            chunkKey
+	data           []byte
+	class          class
+	diskGeneration int64 // see cache.Disk.Keep
 
-	list            *entryList
-	pins            int
-	finished        bool
-	firstRead, used time.Time
+	claim               *claim // nil: none
+	list                *entryList
+	pins                int
+	finished, abandoned bool
+	firstRead, used     time.Time
 }
 
 func (e *entry) size() int64 { return int64(len(e.data)) }
@@ -79,6 +90,7 @@ func newChunkCache(capacity int64) *chunkCache {
 	c := &chunkCache{room: capacity - copyRoom, copyRoom: copyRoom, maxLoading: capacity / 2,
 		wantedFor: defaultWantedFor}
 	c.mu.entries = map[chunkKey]*entry{}
+	c.mu.consumers = map[consumerID]*consumer{}
 	return c
 }
 
@@ -110,6 +122,7 @@ func (c *chunkCache) finished(k chunkKey) {
 	defer c.mu.Unlock()
 	if e := c.mu.entries[k]; e != nil {
 		c.unlinkLocked(e)
+		c.releaseLocked(e)
 		e.finished = true
 		c.linkLocked(e)
 		c.admitLocked()
@@ -126,6 +139,8 @@ func (c *chunkCache) linkLocked(e *entry) {
 		return
 	case e.finished:
 		e.list = &m.done
+	case e.abandoned:
+		e.list = &m.abandoned
 	case !e.firstRead.IsZero() && e.used.Sub(e.firstRead) > maxRenewals*c.wantedFor:
 		e.list = &m.overdue
 	default:
@@ -147,24 +162,49 @@ func (c *chunkCache) unlinkLocked(e *entry) {
 	e.list.Remove(e.key)
 }
 
-// makeRoomLocked evicts chunks until n more bytes fit, and reports whether they do. A chunk that is
+// neededLocked returns the bytes of room that are neither free nor taken by chunks that may go at any time.
+func (c *chunkCache) neededLocked() int64 {
+	return c.mu.loading + c.mu.pinned + c.mu.wanted.Weight() + c.mu.overdue.Weight()
+}
+
+// makeRoomLocked evicts chunks until l fits, and reports whether it does. A chunk that is
 // larger than all the room fits alone. Otherwise its reader would wait for ever.
-func (c *chunkCache) makeRoomLocked(n int64) bool {
+func (c *chunkCache) makeRoomLocked(l *load) bool {
 	m := &c.mu
-	for m.loading+m.pinned+m.wanted.Weight()+m.overdue.Weight()+m.done.Weight()+min(n, c.room) > c.room {
-		_, e, ok := m.done.Oldest()
-		if !ok {
-			if _, e, ok = m.wanted.Oldest(); !ok || time.Since(e.used) < c.wantedFor {
-				_, e, ok = m.overdue.Oldest()
-			}
-		}
-		if !ok {
+	for c.neededLocked()+m.abandoned.Weight()+m.done.Weight()+min(l.size, c.room) > c.room {
+		e := c.victimLocked(l)
+		if e == nil {
 			return false
 		}
 		c.unlinkLocked(e)
+		c.releaseLocked(e)
 		delete(m.entries, e.key)
+		if c.hasDisk && !e.finished && time.Since(e.used) < maxAbandonedTime {
+			l.displaced = append(l.displaced, e)
+		}
 	}
 	return true
+}
+
+// victimLocked returns the next chunk that gives way to l, or nil.
+func (c *chunkCache) victimLocked(l *load) *entry {
+	m := &c.mu
+	if _, e, ok := m.done.Oldest(); ok {
+		return e
+	}
+	if _, e, ok := m.abandoned.Oldest(); ok {
+		return e
+	}
+
+	// The chunk of another search is free in a moment.
+	if l.class == classSearch && m.searches > 0 {
+		return nil
+	}
+	if _, e, ok := m.wanted.Oldest(); ok && time.Since(e.used) >= c.wantedFor {
+		return e
+	}
+	_, e, _ := m.overdue.Oldest()
+	return e
 }
 
 // pin keeps e in memory until unpin. It returns false if too much is pinned, or e was evicted.

@@ -12,15 +12,6 @@ import (
 
 func chunkNo(i int) chunkKey { return chunkKey{Chunk: i} }
 
-func isClosed(c <-chan struct{}) bool {
-	select {
-	case <-c:
-		return true
-	default:
-		return false
-	}
-}
-
 // put stores chunk i, and returns how long it has waited for its memory.
 func put(t *testing.T, c *chunkCache, i int, size int64) time.Duration {
 	began := time.Now()

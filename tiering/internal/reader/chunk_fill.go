@@ -21,36 +21,70 @@ const (
 	busyLoads = 8
 )
 
-// startLoad begins to bring p's chunk into memory, unless it is there or on its way. It returns when
-// to look for it, or the error with which it failed a moment ago.
-func (r *Reader) startLoad(p Place, c class, seek bool) (<-chan struct{}, error) {
+// noGeneration keeps the chunk of a search from being moved to the disk cache.
+const noGeneration = -1
+
+// A demand says who wants a chunk.
+type demand struct {
+	claim   *claim // nil for a search
+	class   class
+	isSeek  bool  // somebody waits for a first record
+	isAhead bool  // the consumer has not reached the chunk
+	upTo    int64 // from this offset on, it reads the local log or may read nothing
+	// diskGeneration is from before the segment was looked up, so that no chunk outlives its erasure on the disk.
+	diskGeneration int64
+}
+
+// startLoad begins to bring p's chunk into memory, unless it is there or on its way, or the consumer has to read others
+// first: then refused is true. It returns when to look again, or the error with which the chunk failed a moment ago.
+func (r *Reader) startLoad(p Place, d demand) (wait <-chan struct{}, refused bool, err error) {
 	key := p.key()
-	wait, begun, err := r.chunkGets.begin(key)
-	if !begun {
-		return wait, err
+	if wait, err = r.chunkGets.status(key); wait != nil || err != nil {
+		return wait, false, err
 	}
 
-	// It is queued here, so that the chunks of a consumer get their memory in order.
-	l := &load{key: key, size: int64(p.Table.Chunks[p.Chunk].Length), class: c, onDisk: r.isOnDisk(p)}
+	l := &load{key: key, size: int64(p.Table.Chunks[p.Chunk].Length), class: d.class, claim: d.claim,
+		isAhead: d.isAhead, diskGeneration: d.diskGeneration}
 	if p.Table.StoredEnds != nil {
 		_, l.compressed = p.Table.StoredRange(p.Chunk)
 		l.size += l.compressed
 	}
-	r.chunks.enqueue(l)
-	r.running.Go(func() {
-		if !r.chunks.await(r.ctx, l) {
-			r.chunkGets.end(key, errStopping)
-			return
+	if l.claim != nil && !r.chunks.mayLoad(l) {
+		return r.chunks.retryLater(), true, nil
+	}
+
+	wait, begun, err := r.chunkGets.begin(key)
+	if begun {
+		// It is queued here, so that the chunks of a consumer get their memory in order.
+		l.onDisk = r.isOnDisk(p)
+		r.chunks.enqueue(l)
+		r.running.Go(func() { r.chunkGets.end(key, r.runLoad(p, l, d.isSeek)) })
+	}
+	return wait, false, err
+}
+
+// runLoad waits for the memory of l, and fills it.
+func (r *Reader) runLoad(p Place, l *load, isSeek bool) error {
+	if !r.chunks.await(r.ctx, l) {
+		if r.ctx.Err() != nil {
+			return errStopping
 		}
-		ranges := 1
-		if seek && l.others < busyLoads {
-			ranges = seekRanges
-		}
-		data, err := r.fetch(p, ranges, c != classSearch && !seek)
-		r.chunks.complete(l, data)
-		r.chunkGets.end(key, err)
-	})
-	return wait, nil
+		return nil
+	}
+
+	// Their memory is l's only when the disk cache has taken them over.
+	for _, e := range l.displaced {
+		r.cfg.Disk.Keep(e.diskGeneration, e.key, e.data)
+	}
+	l.displaced = nil
+
+	ranges := 1
+	if isSeek && l.others < busyLoads {
+		ranges = seekRanges
+	}
+	data, err := r.fetch(p, ranges, l.class != classSearch && !isSeek)
+	r.chunks.complete(l, data)
+	return err
 }
 
 // fetch returns the checked bytes of a chunk, from the disk cache or by so many GETs. replayed says that it is for

@@ -84,19 +84,33 @@ func (f *fills[K]) begin(k K) (wait <-chan struct{}, begun bool, err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 
+	if wait, err := f.statusLocked(k); wait != nil || err != nil {
+		return wait, false, err
+	}
+	f.mu.waiting[k] = make(chan struct{})
+	return f.mu.waiting[k], true, nil
+}
+
+// status returns what start does, if that would begin nothing. Otherwise both results are nil.
+func (f *fills[K]) status(k K) (wait <-chan struct{}, err error) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.statusLocked(k)
+}
+
+func (f *fills[K]) statusLocked(k K) (wait <-chan struct{}, err error) {
 	if done := f.mu.waiting[k]; done != nil {
-		return done, false, nil
+		return done, nil
 	}
 	if err := f.failedLocked(k); err != nil {
-		return nil, false, err
+		return nil, err
 	}
 
 	// A fill may have ended since the caller looked for the key. The caller looks again at once.
 	if f.stored != nil && f.stored(k) {
-		return noWait, false, nil
+		return noWait, nil
 	}
-	f.mu.waiting[k] = make(chan struct{})
-	return f.mu.waiting[k], true, nil
+	return nil, nil
 }
 
 func (f *fills[K]) failedLocked(k K) error {

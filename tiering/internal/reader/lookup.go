@@ -74,7 +74,18 @@ func (r *Reader) search(ctx context.Context, tp metadata.TopicPartition, local m
 
 // inSegment finds the first record of p's segment with a timestamp of at least ts at or behind
 // offset from.
-func (r *Reader) inSegment(ctx context.Context, p Place, ts, from int64) (found commitlog.TimestampOffset, ok bool,
+func (r *Reader) inSegment(ctx context.Context, p Place, ts, from int64) (commitlog.TimestampOffset, bool, error) {
+	if known, isKnown := r.searches.since(p.Row(), ts, from); isKnown {
+		return known.at, known.found, nil
+	}
+	at, found, err := r.searchChunks(ctx, p, ts, from)
+	if err == nil {
+		r.searches.putSince(p.Row(), ts, from, searchResult{at, found})
+	}
+	return at, found, err
+}
+
+func (r *Reader) searchChunks(ctx context.Context, p Place, ts, from int64) (found commitlog.TimestampOffset, ok bool,
 	err error) {
 	if p.Table, err = r.Table(ctx, p.Row()); err != nil {
 		return found, false, err
@@ -135,7 +146,19 @@ func (r *Reader) MaxTimestamp(ctx context.Context, tp metadata.TopicPartition,
 
 // maxInSegment finds the first record of p's segment that has the greatest timestamp at or behind
 // offset from, which lies in it.
-func (r *Reader) maxInSegment(ctx context.Context, p Place, from int64) (found commitlog.TimestampOffset, ok bool,
+func (r *Reader) maxInSegment(ctx context.Context, p Place, from int64) (commitlog.TimestampOffset, bool, error) {
+	key := searchKeyOf(p.Row(), searchMax, 0, from)
+	if known, isKnown := r.searches.Get(key); isKnown {
+		return known.at, known.found, nil
+	}
+	at, found, err := r.maxInChunks(ctx, p, from)
+	if err == nil {
+		r.searches.Put(key, searchResult{at, found}, 1)
+	}
+	return at, found, err
+}
+
+func (r *Reader) maxInChunks(ctx context.Context, p Place, from int64) (found commitlog.TimestampOffset, ok bool,
 	err error) {
 	if p.Table, err = r.Table(ctx, p.Row()); err != nil ||
 		len(p.Table.Chunks) == 0 {

@@ -72,7 +72,7 @@ func (r *Reader) windowAfter(tp metadata.TopicPartition, from, to int64, bytes i
 
 // prefetch begins to fetch what is missing in the window of a consumer that has left bytes of p's
 // chunk before it. Errors are for the consumer to get when it reads there.
-func (r *Reader) prefetch(p Place, left int, w window) {
+func (r *Reader) prefetch(p Place, left int, w window, d demand) {
 	current := p.Table.Chunks[p.Chunk]
 
 	// A table takes a request of its own, so tables are fetched twice as far ahead.
@@ -85,14 +85,17 @@ func (r *Reader) prefetch(p Place, left int, w window) {
 		ahead += p.Rows[i].LogBytes
 	}
 
+	d.class, d.isSeek, d.isAhead = w.class, false, true
 	ahead = 0
 	for n := 0; n < maxLoads && int64(left)+ahead < w.bytes; n++ {
-		if ok, _, _ := r.next(&p); !ok {
+		if ok, _, _ := r.next(&p); !ok || p.Table.Chunks[p.Chunk].FirstOffset >= d.upTo {
 			return
 		}
 		if ahead += int64(p.Table.Chunks[p.Chunk].Length); int64(current.Length)+ahead > w.share {
 			return
 		}
-		_, _ = r.startLoad(p, w.class, false)
+		if _, refused, _ := r.startLoad(p, d); refused {
+			return
+		}
 	}
 }

@@ -67,10 +67,11 @@ type Reader struct {
 	host    Host
 	metrics *readMetrics
 
-	store   *store
-	chunks  *chunkCache
-	tables  *lru.Cache[uuid.UUID, *segment.Bundle]
-	streams *streams
+	store    *store
+	chunks   *chunkCache
+	tables   *lru.Cache[uuid.UUID, *segment.Bundle]
+	streams  *streams
+	searches searchCache
 
 	abortFree *lru.Cache[scanKey, offsetRange] // see scannedChunk.Aborted
 
@@ -124,6 +125,7 @@ func New(live *manifest.Catalog, host Host, cfg Config) *Reader {
 	r.ctx, r.cancel = context.WithCancel(context.Background())
 
 	r.chunks = newChunkCache(cmp.Or(cfg.MemoryBytes, defaultCacheBytes))
+	r.chunks.hasDisk = cfg.Disk != nil
 	if cfg.FetchRate != nil {
 		r.chunks.throttle.Rate = cfg.FetchRate.BytesPerSecond
 	}
@@ -131,6 +133,7 @@ func New(live *manifest.Catalog, host Host, cfg Config) *Reader {
 	r.tables = lru.NewCache[uuid.UUID, *segment.Bundle](tableBytes)
 	r.abortFree = lru.NewCache[scanKey, offsetRange](maxAbortFree)
 	r.streams = newStreams()
+	r.searches = newSearchCache()
 	r.chunkGets = newFills(r.ctx, &r.running, 0, r.chunks.has) // the cache admits them
 	r.tableGets = newFills(r.ctx, &r.running, tablesInFlight, func(id uuid.UUID) bool {
 		_, found := r.tables.Get(id)
@@ -173,6 +176,15 @@ func (r *Reader) Tiered(ctx context.Context, tp metadata.TopicPartition) (from, 
 // offset.
 func (r *Reader) Read(tp metadata.TopicPartition, offset, upTo int64, maxBytes int, minOne bool) (s commitlog.Slice,
 	wait <-chan struct{}, err error) {
+	return r.ReadFor(nil, tp, offset, upTo, maxBytes, minOne)
+}
+
+// ReadFor is Read for the consumer on the connection whose end closes closed. Its partitions take turns if memory has
+// no room for a chunk of each. With nil, each partition counts as a consumer of its own.
+func (r *Reader) ReadFor(closed <-chan struct{}, tp metadata.TopicPartition, offset, upTo int64, maxBytes int,
+	minOne bool) (s commitlog.Slice, wait <-chan struct{}, err error) {
+	d := demand{diskGeneration: r.cfg.Disk.Generation()}
+
 	// Nothing can bring these records back, so consumers pass over them.
 	if r.catalog.Lost.Has(tp, offset) {
 		return s, nil, nil
@@ -201,7 +213,13 @@ func (r *Reader) Read(tp metadata.TopicPartition, offset, upTo int64, maxBytes i
 
 	// The read is noted before any wait, which must not make the consumer look slow.
 	w := r.windowAfter(tp, offset, offset, 0)
-	p, e, at, wait, err := r.locate(rows, offset, w)
+	id := consumerID{closed: closed}
+	if closed == nil {
+		id.stream = w.stream
+	}
+	d.claim, d.isSeek = r.chunks.ask(id, tp, offset)
+	d.class, d.upTo = w.class, limit
+	p, e, at, wait, err := r.locate(rows, offset, w, d)
 	if e == nil {
 		return s, wait, err
 	}
@@ -213,7 +231,11 @@ func (r *Reader) Read(tp metadata.TopicPartition, offset, upTo int64, maxBytes i
 		s, left, wait = r.collect(&p, e, at, max(maxBytes, len(first)), limit, w.class)
 	}
 
-	r.prefetch(p, left, r.windowAfter(tp, offset, s.End, s.Bytes))
+	if s.Bytes > 0 {
+		r.chunks.served(d.claim, p.key(), s.End)
+	}
+
+	r.prefetch(p, left, r.windowAfter(tp, offset, s.End, s.Bytes), d)
 	r.metrics.bytes.Add(float64(s.Bytes))
 	r.host.CountRead(tp, s.Bytes)
 	return s, wait, nil
@@ -223,7 +245,7 @@ func (r *Reader) Read(tp metadata.TopicPartition, offset, upTo int64, maxBytes i
 // has the offset, because compaction removed it, the next one counts. If the chunk is not in memory,
 // locate begins to fetch it and returns wait. If it returns neither e nor wait nor err, there is no
 // record at or behind offset.
-func (r *Reader) locate(rows *manifest.Index, offset int64, w window) (p Place, e *entry,
+func (r *Reader) locate(rows *manifest.Index, offset int64, w window, d demand) (p Place, e *entry,
 	at int, wait <-chan struct{}, err error) {
 	p.all = rows
 	if p.Rows, wait, err = orWait(rows.Next(r.loader(rows), offset)); wait != nil || err != nil {
@@ -239,9 +261,12 @@ func (r *Reader) locate(rows *manifest.Index, offset int64, w window) (p Place, 
 		}
 
 		if e = r.chunks.get(p.key()); e == nil {
-			r.metrics.misses.Inc()
-			if wait, err = r.startLoad(p, w.class, w.bytes == 0); err == nil {
-				r.prefetch(p, int(p.Table.Chunks[p.Chunk].Length), w)
+			wait, refused, err := r.startLoad(p, d)
+			if !refused {
+				r.metrics.misses.Inc()
+			}
+			if !refused && err == nil {
+				r.prefetch(p, int(p.Table.Chunks[p.Chunk].Length), w, d)
 			}
 			return p, nil, 0, wait, err
 		}
@@ -250,6 +275,7 @@ func (r *Reader) locate(rows *manifest.Index, offset int64, w window) (p Place, 
 			r.metrics.hits.Inc()
 			return p, e, at, nil, nil
 		}
+		r.chunks.finished(e.key) // compaction has removed its last offsets
 	}
 }
 
@@ -284,7 +310,7 @@ func (r *Reader) chunk(p Place) ([]byte, <-chan struct{}, error) {
 	if e := r.chunks.get(p.key()); e != nil {
 		return e.data, nil, nil
 	}
-	wait, err := r.startLoad(p, classSearch, false)
+	wait, _, err := r.startLoad(p, demand{class: classSearch, diskGeneration: noGeneration})
 	return nil, wait, err
 }
 

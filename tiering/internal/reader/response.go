@@ -18,11 +18,12 @@ func (r *Reader) collect(p *Place, e *entry, at, maxBytes int, upTo int64, by cl
 
 	pinned := []*entry{e}
 	for data := e.data[at:]; ; data = e.data {
-		if left = gather(&s, data, maxBytes-s.Bytes, upTo); left > 0 {
-			break
+		var isFinished bool
+		left, isFinished = gather(&s, data, maxBytes-s.Bytes, upTo)
+		if isFinished {
+			r.chunks.finished(e.key)
 		}
-		r.chunks.finished(e.key)
-		if s.Bytes >= maxBytes {
+		if left > 0 || s.Bytes >= maxBytes {
 			break
 		}
 
@@ -59,7 +60,8 @@ func (r *Reader) collectCopy(e *entry, at, maxBytes int, upTo int64) (s commitlo
 		return s, len(data), wait
 	}
 
-	if left = gather(&s, data, size, upTo); left == 0 {
+	left, isFinished := gather(&s, data, size, upTo)
+	if isFinished {
 		r.chunks.finished(e.key)
 	}
 	s.Pieces[0].Mem = bytes.Clone(s.Pieces[0].Mem)
@@ -68,13 +70,14 @@ func (r *Reader) collectCopy(e *entry, at, maxBytes int, upTo int64) (s commitlo
 }
 
 // gather adds the batches of data that are below upTo to s, but no more than maxBytes: the last one
-// may be cut short. It returns how many bytes of data are left.
-func gather(s *commitlog.Slice, data []byte, maxBytes int, upTo int64) (left int) {
+// may be cut short. It returns how many bytes of data are left, and whether the reader needs none of these.
+func gather(s *commitlog.Slice, data []byte, maxBytes int, upTo int64) (left int, isFinished bool) {
 	n := min(len(data), maxBytes)
 	for at := 0; at < n; { // the last chunk of a partition may reach beyond what the reader may see
 		b, _, err := record.Split(data[at:])
 		if err != nil || b.BaseOffset() >= upTo {
 			n = at
+			isFinished = true
 			break
 		}
 		at += len(b)
@@ -85,5 +88,5 @@ func gather(s *commitlog.Slice, data []byte, maxBytes int, upTo int64) (left int
 		s.Pieces = append(s.Pieces, commitlog.Piece{Mem: data[:n:n], Len: n})
 		s.Bytes += n
 	}
-	return len(data) - n
+	return len(data) - n, isFinished || n == len(data)
 }

@@ -46,9 +46,10 @@ func (st *stream) rate() float64 { return st.bytes / max(st.seconds, 1e-6) }
 
 // A window says how far to read ahead of a consumer.
 type window struct {
-	bytes int64 // behind its position; 0 after a seek
-	share int64 // bounds the bytes of its chunks, with the one that it reads
-	class class
+	bytes  int64 // behind its position; 0 after a seek
+	share  int64 // bounds the bytes of its chunks, with the one that it reads
+	class  class
+	stream *stream // only to tell it from others
 }
 
 func newStreams() *streams {
@@ -81,7 +82,7 @@ func (s *streams) read(tp metadata.TopicPartition, from, to int64, bytes int, le
 	}
 	st.from, st.to, st.last, st.used = from, max(from, to), int64(bytes), now
 
-	w := window{class: st.class, share: room / (count[classSlow] + count[classFast])}
+	w := window{stream: st, class: st.class, share: room / (count[classSlow] + count[classFast])}
 	w.bytes = int64(min(st.rate()*lead.Seconds()+float64(st.last), float64(rampFactor*st.total)))
 	if st.class == classFast {
 		// So much is left to this class when stalled responses have pinned all that they may.
