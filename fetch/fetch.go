@@ -46,6 +46,9 @@ type Request struct {
 	MaxWait            time.Duration
 	MinBytes, MaxBytes int
 	ReadCommitted      bool
+	// Closed is closed when the consumer's connection ends, and tells its fetches from those of others. What is read
+	// from the bucket follows each consumer's progress. nil: each partition counts as a consumer of its own.
+	Closed <-chan struct{}
 	// Rack is the consumer's, empty: none. With it, a leader may name a replica that is nearer
 	// (KIP-392).
 	Rack string
@@ -175,16 +178,19 @@ func (r *PartitionResult) bucketFailed() bool {
 // watchCold wakes the fetch when cold data that it misses has come, or may come if it is asked for
 // again. It watches until ctx ends.
 func (f *Fetcher) watchCold(ctx context.Context, keys []metadata.TopicPartition, results []PartitionResult) {
+	var watched <-chan struct{}
 	for i := range results {
 		var retry <-chan time.Time
 		if results[i].bucketFailed() {
 			retry = time.After(coldRetry)
 		}
 
+		// Partitions that wait for their turn share a channel, and any of them wakes the whole fetch.
 		wait := results[i].wait
-		if wait == nil && retry == nil {
+		if retry == nil && (wait == nil || wait == watched) {
 			continue
 		}
+		watched = wait
 
 		go func() {
 			select {

@@ -42,7 +42,8 @@ func (f *Fetcher) readInto(r *PartitionResult, req *Request, p *PartitionRequest
 	}
 
 	return f.readRecords(r, reading{key: p.TopicPartition, log: r.replica.Log(), from: p.Offset, upTo: visible,
-		bytes: max(size, 0), remoteBytes: remoteLeft, first: first, committed: req.ReadCommitted})
+		bytes: max(size, 0), remoteBytes: remoteLeft, first: first, committed: req.ReadCommitted,
+		closed: req.Closed})
 }
 
 // hasNews returns true if there is something to tell about a partition, or may be.
@@ -107,6 +108,8 @@ type reading struct {
 	remoteBytes int  // at most, if they come from the bucket
 	first       bool // but one batch in any case
 	committed   bool // aborted transactions have to be listed
+
+	closed <-chan struct{} // Request.Closed
 }
 
 // readRecords reads from the tier that holds the offset.
@@ -154,7 +157,7 @@ func (f *Fetcher) readCold(r *PartitionResult, q reading, damage error) (err err
 	if damage == nil {
 		q.upTo = min(q.upTo, q.log.LocalStart())
 	}
-	r.Records, r.wait, err = f.remote.Read(q.key, q.from, q.upTo, min(q.bytes, q.remoteBytes), q.first)
+	r.Records, r.wait, err = f.readRemote(q)
 	if err != nil {
 		return cmp.Or(damage, err)
 	}

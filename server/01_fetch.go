@@ -79,6 +79,9 @@ func handleFetch(ctx context.Context, s *Server, r *request) reply {
 	}
 
 	q := s.consumerFetch(x, r.bill.mostFetched())
+	if r.connection != nil && x.mayTakeTurns() {
+		q.Closed = r.connection.ctx.Done()
+	}
 	if s.hasACLs {
 		s.refuseForbiddenFetch(r, x, q)
 	}
@@ -157,6 +160,11 @@ func (s *Server) consumerFetch(x *pendingFetch, most int) *fetch.Request {
 	}
 	return q
 }
+
+// mayTakeTurns returns true if the consumer can do with records of some of its partitions. One that
+// asks for a single partition, without a session, cannot: the console and commands read many in that
+// way over one connection, and wait for each.
+func (x *pendingFetch) mayTakeTurns() bool { return x.session != nil || len(x.entries) > 1 }
 
 // fetchBytes bounds an answer by the request and by fetch.max.bytes.
 func (s *Server) fetchBytes(asked int32) int {
