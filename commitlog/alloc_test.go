@@ -55,7 +55,7 @@ func TestHotPathDoesNotAllocate(t *testing.T) {
 
 func readOnce(t *testing.T, l *Log, offset int64, mem bool) {
 	s, err := l.Read(offset, l.End(), 1<<20, true)
-	if err != nil || s.Bytes == 0 || (s.Pieces[0].Mem != nil) != mem {
+	if err != nil || s.Bytes == 0 || (s.Pieces[0].Mem != nil) != mem || s.LacksRecords() {
 		t.Fatalf("%d bytes in %d pieces, %v", s.Bytes, len(s.Pieces), err)
 	}
 	s.Release()

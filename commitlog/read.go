@@ -4,6 +4,8 @@ import (
 	"os"
 	"slices"
 	"sync"
+
+	"varve/commitlog/record"
 )
 
 // Piece is a run of batch bytes, in memory or in a file. Exactly one of Mem and File is set.
@@ -21,8 +23,10 @@ type Slice struct {
 	Pieces []Piece
 	Bytes  int
 	End    int64 // the offsets of its records lie below; 0: not known
-	More   bool  // what was asked for goes on in another segment
+	More   bool  // what was asked for goes on in another segment, or is not all here
 	held   *holding
+
+	fileLacksRecords bool // noted by the check of the file, which reads every header anyway
 }
 
 // holding is what a Slice keeps from going away. They are pooled.
@@ -81,6 +85,21 @@ func (s *Slice) AppendTo(data []byte) ([]byte, error) {
 	}
 	return data, nil
 }
+
+// LacksRecords reports whether a whole batch of s has fewer records than offsets, as after an erasure or compaction.
+// It neither allocates nor reads a file.
+func (s *Slice) LacksRecords() bool {
+	for _, piece := range s.Pieces {
+		for data := record.Whole(piece.Mem); len(data) > 0; data = data[record.Batch(data).Size():] {
+			if hasLostRecords(data) {
+				return true
+			}
+		}
+	}
+	return s.fileLacksRecords
+}
+
+func hasLostRecords(header record.Batch) bool { return header.Count() <= header.LastOffsetDelta() }
 
 // Release gives the bytes back.
 func (s *Slice) Release() {
@@ -224,6 +243,7 @@ func (l *Log) slice(s *segment, pos Position, n, end int64, size Position) (Slic
 	// These bytes go from the file to the client without being looked at again.
 	v := l.verifier(s, file, end, size)
 	soundTo, err := v.check(pos, pos.Add(n))
+	lacks := v.lacksRecords
 	v.release()
 	if err != nil && soundTo == pos {
 		h.release()
@@ -237,5 +257,5 @@ func (l *Log) slice(s *segment, pos Position, n, end int64, size Position) (Slic
 	}
 
 	h.pieces = append(h.pieces, Piece{File: file.OS(), Pos: int64(pos), Len: int(n)})
-	return Slice{Pieces: h.pieces, Bytes: int(n), held: h}, nil
+	return Slice{Pieces: h.pieces, Bytes: int(n), held: h, fileLacksRecords: lacks}, nil
 }

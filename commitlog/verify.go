@@ -24,6 +24,8 @@ type verifier struct {
 	size    Position // of the segment
 	epochs  *epochCache
 
+	lacksRecords bool // a whole batch that it has checked does
+
 	window [verifyWindow]byte // bytes of the file from winAt
 	winAt  Position
 	filled int
@@ -42,6 +44,7 @@ func (l *Log) verifier(s *segment, file io.ReaderAt, end int64, size Position) *
 	v.end = end
 	v.size = size
 	v.epochs = &l.epochs
+	v.lacksRecords = false
 	v.filled = 0
 	return v
 }
@@ -100,6 +103,7 @@ func (v *verifier) check(from, to Position) (soundTo Position, damage error) {
 			return at, v.damaged(at, fmt.Sprintf("leader epoch %d, %d in the history", b.LeaderEpoch(), epoch))
 		}
 
+		v.lacksRecords = v.lacksRecords || hasLostRecords(b)
 		want := b.CRC() // b is valid until the next read
 		sum, err := v.sum(at+record.ChecksummedFrom, at.Add(length))
 		if err != nil {

@@ -9,7 +9,6 @@ import (
 	"varve/commitlog"
 	"varve/commitlog/record"
 	"varve/internal/test/testwait"
-	"varve/metadata"
 )
 
 // TestTheBucketIsNoSubstituteForACompactedLog: the log is damaged. The bucket has a value there
@@ -48,39 +47,4 @@ func TestTheBucketIsNoSubstituteForACompactedLog(t *testing.T) {
 	if r[0].Err == nil || h.reads.Load() > 0 {
 		t.Errorf("%d bytes, %d reads of the bucket", r[0].Records.Bytes, h.reads.Load())
 	}
-}
-
-// An emptiedHistory has one batch without records.
-type emptiedHistory struct {
-	*history
-	batch record.Batch
-}
-
-func (h emptiedHistory) Read(metadata.TopicPartition, int64, int64, int, bool) (commitlog.Slice, <-chan struct{},
-	error) {
-	return commitlog.Slice{Pieces: []commitlog.Piece{{Mem: h.batch, Len: len(h.batch)}}, Bytes: len(h.batch),
-		End: h.batch.LastOffset() + 1}, nil, nil
-}
-
-func TestAnEmptiedBatchComesAloneOnlyAtTheEnd(t *testing.T) {
-	put := func() record.Batch { return record.NewBuilder().Add(1000, []byte("key"), []byte("value")).Build() }
-	f, p := started(t)
-	h := newHistory(t, f)
-	archive(t, f, p[0], h, put())
-	emptied := record.Empty(put())
-	f.remote = emptiedHistory{h, emptied}
-	want := func(when string, bytes int) {
-		t.Helper()
-		r := f.Fetch(t.Context(), &Request{MaxBytes: 1 << 20, Partitions: []PartitionRequest{ask(p[0], 0)}})
-		defer Release(r)
-		if r[0].Err != nil || r[0].Records.Bytes != bytes {
-			t.Errorf("%s: %d bytes, want %d; %v", when, r[0].Records.Bytes, bytes, r[0].Err)
-		}
-	}
-
-	want("at the end", len(emptied))
-	segment(t, f, p[0], h, put())
-	want("before a record", len(put()))
-	emptied.MarkErased()
-	want("after an erasure", len(emptied))
 }

@@ -9,5 +9,8 @@
 // partition does not hold back what is ready. While the bucket fails, a fetch waits as it does for
 // news, and asks it again.
 //
+// Erasures, compaction and mirrors leave batches without records. Every reader gets them as they are
+// stored, unless its request has [Request.OmitEmpty].
+//
 // [Followers] are the sessions of other brokers' fetchers; see package replica.
 package fetch

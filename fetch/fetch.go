@@ -55,7 +55,12 @@ type Request struct {
 	// FromFollower says that the consumer understands that this broker need not lead (Fetch 11 and
 	// later).
 	FromFollower bool
-	Partitions   []PartitionRequest
+	// OmitEmpty says that the consumer cannot be trusted with batches that have no records. Where
+	// a read finds no others, it gets a marker that moves it past them.
+	OmitEmpty bool
+	// DeliversMarkers says that the consumer may take that marker for a record, as kafka-go does.
+	DeliversMarkers bool
+	Partitions      []PartitionRequest
 }
 
 // PartitionRequest asks for the batches of one partition from Offset on.
@@ -143,6 +148,11 @@ func (f *Fetcher) read(req *Request, results []PartitionResult) {
 		results[i] = f.readPartition(req, &req.Partitions[i], left, remoteLeft, first)
 		remoteLeft -= int(RemoteBytes(results[i : i+1]))
 		left -= results[i].Records.Bytes
+
+		// What is left out has counted, so the limits bound the work however many batches are empty.
+		if req.OmitEmpty && results[i].Records.LacksRecords() {
+			results[i].omitEmpty(req.Partitions[i].Offset, req.DeliversMarkers)
+		}
 	}
 }
 
@@ -151,7 +161,8 @@ func (f *Fetcher) read(req *Request, results []PartitionResult) {
 //
 //   - an error, a diverging epoch, or a nearer replica to tell of;
 //   - records from the bucket or from an older segment than the last, however few. No append adds
-//     to those. Kafka does the same.
+//     to those. Kafka does the same;
+//   - records among which some batches were left out.
 //
 // A failure of the bucket is the one error that does not end the wait, because the client would ask
 // again at once.

@@ -8,7 +8,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"varve/commitlog"
-	"varve/commitlog/record"
 	"varve/internal/protocol/kafkaerr"
 	"varve/metadata"
 	"varve/replica"
@@ -19,13 +18,18 @@ import (
 func (f *Fetcher) readPartition(req *Request, p *PartitionRequest, left, remoteLeft int, first bool) PartitionResult {
 	var r PartitionResult
 	if err := f.readInto(&r, req, p, left, remoteLeft, first); err != nil {
-		r.Records.Release()
-		refused := failed(replica.ClientError(err))
-		refused.cold = r.cold
-		refused.replica = r.replica
-		return *refused
+		r.fail(err)
 	}
 	return r
+}
+
+// fail releases the records of r, and makes it tell only of err.
+func (r *PartitionResult) fail(err error) {
+	r.Records.Release()
+	refused := failed(replica.ClientError(err))
+	refused.cold = r.cold
+	refused.replica = r.replica
+	*r = *refused
 }
 
 // readInto does the work of readPartition. After an error, r may hold records that the caller has
@@ -168,25 +172,7 @@ func (f *Fetcher) readCold(r *PartitionResult, q reading, damage error) (err err
 		q.upTo = visible
 		return f.readRecords(r, q)
 	}
-
-	// kafka-go goes back to offset 1 after a response with only an empty batch. That is needed only at the end.
-	if isEmptied(r.Records) && r.Records.End < visible {
-		q.from = r.Records.End
-		q.upTo = visible
-		r.Records.Release()
-		return f.readRecords(r, q)
-	}
 	return f.listAborted(r, q)
-}
-
-// isEmptied reports whether s, from the bucket, is one batch of which compaction has left no record. The empty batch
-// of an erasure does not count: it tells a mirror that no compaction has happened.
-func isEmptied(s commitlog.Slice) bool {
-	if s.Bytes != record.HeaderSize {
-		return false
-	}
-	b, _, err := record.Split(s.Pieces[0].Mem)
-	return err == nil && b.Compacted()
 }
 
 // listAborted lists the aborted transactions among the records of r. Their records are there, and

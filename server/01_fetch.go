@@ -26,6 +26,12 @@ const (
 	fetchSessionVersion = 7
 	// fetchRackVersion is the first one that tells the consumer's rack (KIP-392).
 	fetchRackVersion = 11
+	// fetchEmptyBatchVersion is the first one whose clients get batches without records. kafka-go
+	// (10) and kafkajs (11) cannot read those. Mirrors, repairs and commands would take a gap in
+	// their place for compaction. Those of every release use later versions.
+	fetchEmptyBatchVersion = 12
+	// fetchKafkaGoVersion is the last one that kafka-go's Reader sends.
+	fetchKafkaGoVersion = 10
 	// fetchTopicIDVersion is the first one that names topics by id (KIP-516).
 	fetchTopicIDVersion = 13
 	// fetchLeaderVersion is the first one that tells where a leader is (KIP-951).
@@ -149,6 +155,8 @@ func (s *Server) consumerFetch(x *pendingFetch, most int) *fetch.Request {
 	most = min(most, s.fetchBytes(req.MaxBytes))
 	q := &fetch.Request{MaxBytes: most, MinBytes: min(int(req.MinBytes), most), ReadCommitted: req.IsolationLevel == 1,
 		FromFollower: req.Version >= fetchRackVersion, Partitions: make([]fetch.PartitionRequest, len(x.entries))}
+	q.OmitEmpty = req.Version < fetchEmptyBatchVersion
+	q.DeliversMarkers = x.mayBeKafkaGo()
 
 	// Kafka, too, sends consumers to near replicas only if replica.selector.class says so.
 	if s.cfg.Broker().RackAwareReads {
@@ -165,6 +173,14 @@ func (s *Server) consumerFetch(x *pendingFetch, most int) *fetch.Request {
 // asks for a single partition, without a session, cannot: the console and commands read many in that
 // way over one connection, and wait for each.
 func (x *pendingFetch) mayTakeTurns() bool { return x.session != nil || len(x.entries) > 1 }
+
+// mayBeKafkaGo returns true for every fetch of kafka-go's Reader: that names one partition, and has
+// the same limit for it as for the response. Another client that asks so gets the same records, but
+// sarama then needs a fetch for each offset of empty batches.
+func (x *pendingFetch) mayBeKafkaGo() bool {
+	return x.req.Version <= fetchKafkaGoVersion && len(x.entries) == 1 &&
+		x.entries[0].Request.MaxBytes == int(x.req.MaxBytes)
+}
 
 // fetchBytes bounds an answer by the request and by fetch.max.bytes.
 func (s *Server) fetchBytes(asked int32) int {

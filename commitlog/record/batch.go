@@ -192,6 +192,12 @@ func (b Batch) SetBaseOffset(o int64) { binary.BigEndian.PutUint64(b, uint64(o))
 // SetLeaderEpoch stamps the partition leader epoch in place. It lies outside the CRC.
 func (b Batch) SetLeaderEpoch(e int32) { binary.BigEndian.PutUint32(b[posLeaderEpoch:], uint32(e)) }
 
+// SetLastOffsetDelta changes in place where the batch ends, and recomputes the CRC.
+func (b Batch) SetLastOffsetDelta(delta int32) {
+	binary.BigEndian.PutUint32(b[posLastDelta:], uint32(delta))
+	b.seal()
+}
+
 // SetMaxTimestamp stamps max timestamp (ms) and timestamp type in place and recomputes the CRC, but
 // only if something changed.
 func (b Batch) SetMaxTimestamp(ts int64, logAppendTime bool) {

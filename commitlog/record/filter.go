@@ -41,8 +41,7 @@ func Before(b Batch, end int64) (Batch, error) {
 	}
 
 	out := slices.Clone(kept) // it may be b
-	binary.BigEndian.PutUint32(out[posLastDelta:], uint32(end-1-b.BaseOffset()))
-	out.seal()
+	out.SetLastOffsetDelta(int32(end - 1 - b.BaseOffset()))
 	return out, nil
 }
 
