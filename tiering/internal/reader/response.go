@@ -34,11 +34,6 @@ func (r *Reader) collect(p *Place, e *entry, at, maxBytes int, upTo int64, by cl
 			break
 		}
 
-		// Two empty batches in a row crash kafka-go. Of an emptied segment only one is left, and p's may end with one.
-		if next.Row().LogBytes == record.HeaderSize {
-			break
-		}
-
 		// A fetch that has some records is answered at once. The rest is for the next one.
 		if e = r.chunks.get(next.key()); e == nil || !r.chunks.pin(e, by) {
 			break
