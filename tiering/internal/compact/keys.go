@@ -106,7 +106,7 @@ type resolver struct {
 	flags       *flags
 	expireBelow int64 // the number of the first record that stays if it is a tombstone
 	// lastBatch is the number of the first record in the pass's last batch. Its tombstones stay, as in Kafka's active
-	// segment: kafka-go begins again at offset 1 if a log ends with an empty batch.
+	// segment.
 	lastBatch int64
 
 	keepsTombstones bool
