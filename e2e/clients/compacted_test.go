@@ -22,7 +22,8 @@ const (
 )
 
 // TestClientsReadAcrossEmptiedSegments: compaction in the bucket has left only an empty batch of the first segment, and
-// of two in a row. The markers of transactions have outlived their records.
+// of two in a row. The markers of transactions have outlived their records. Erasures have emptied batches and
+// segments of other topics, on the disk and in the bucket.
 func TestClientsReadAcrossEmptiedSegments(t *testing.T) {
 	testenv.All(t)
 	cluster := testcluster.StartCluster(t, t.TempDir(), 1, testcluster.Set("varve.upload.max.age.ms", "200"))
@@ -32,7 +33,11 @@ func TestClientsReadAcrossEmptiedSegments(t *testing.T) {
 			return checkEmptied(t, cluster, left[len(left)-1].Offset+1)
 		})
 
+		erased := writeErased(t, s, cluster)
+		makeTopicBy(t, s.franz(t), "copies", 1, nil)
+
 		all := enter(t, s)
+		each(all, erased.join)()
 		each(all, func(c *contender) error {
 			want := left
 			if c.name == "kafka-go" { // its Reader takes markers for records, with any broker
@@ -40,6 +45,11 @@ func TestClientsReadAcrossEmptiedSegments(t *testing.T) {
 			}
 			return c.step("read", c.read(emptied, time.UnixMilli(0), want))
 		})()
+		each(all, erased.copyCommitted)()
+
+		// The members have met the end of their logs by now. None may have gone back, or be stuck there.
+		erased.writeBehind(t, s)
+		each(all, erased.awaitOnce)()
 		return all
 	}, site{"one", cluster.Brokers(), 1, nil})
 }
