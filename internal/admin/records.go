@@ -113,10 +113,23 @@ func (r *recordsRestore) run(ctx context.Context) error {
 		return fmt.Errorf("the removed records of topic %s have no part %d: try `dry_run` without `part`",
 			r.topic, r.part)
 	}
-	if len(removed) == 0 && !pending {
-		return fmt.Errorf("the bucket has nothing that was removed from topic %s in the last %s (varve.undelete.ms)",
-			r.topic, within)
+
+	forkAdvice, err := r.adviseFork(ctx, topic, brokers.Topic(topic.Configs))
+	if err != nil {
+		return err
 	}
+	if len(removed) == 0 && !pending {
+		text := fmt.Sprintf("the bucket has nothing that was removed from topic %s in the last %s (varve.undelete.ms)",
+			r.topic, within)
+		if forkAdvice != "" {
+			text += ", except by compaction: " + forkAdvice
+		}
+		return errors.New(text)
+	}
+	if forkAdvice != "" {
+		r.say("the bucket also has records that compaction has removed: %s", forkAdvice)
+	}
+
 	if err := printRemoved(r.out, topic, removed, ledger); err != nil {
 		return err
 	}
@@ -131,6 +144,31 @@ func (r *recordsRestore) run(ctx context.Context) error {
 		return nil
 	}
 	return r.restore(ctx, topic, removed, within)
+}
+
+// adviseFork says how to get the records that compaction has removed. It returns "" if the bucket has none.
+func (r *recordsRestore) adviseFork(ctx context.Context, topic *metadata.Topic,
+	settings *config.Topic) (string, error) {
+	isInput := func(s metadata.RemoteSegment) bool { return s.Reason == metadata.ReasonCompacted }
+	for _, p := range topic.Partitions {
+		if p.CompactedOffset == 0 {
+			continue
+		}
+		_, held, err := r.store.LiveAndHeld(ctx, p.TopicPartition)
+		if err != nil {
+			return "", err
+		}
+		if !slices.ContainsFunc(held, isInput) {
+			continue
+		}
+
+		if settings.CleanupCompact {
+			return fmt.Sprintf("`varve topic fork %s NEW-TOPIC --at TIME` has each key as it was then. If "+
+				"cleanup.policy=compact was a mistake, set it back first, and leave out --at", r.topic), nil
+		}
+		return fmt.Sprintf("`varve topic fork %s NEW-TOPIC` brings those records back", r.topic), nil
+	}
+	return "", nil
 }
 
 // UndeleteTime returns for how long what was removed stays: varve.undelete.ms as the cluster has it

@@ -83,17 +83,20 @@ func (f *forkRun) refuseGapOfCopy(ctx context.Context, p *forkedPartition) error
 }
 
 // mayLackKeys reports whether compaction may have removed values of p in favour of records that the
-// fork does not get. In a dry run the moment may lie among records that are not uploaded yet.
+// fork does not get. Of a copy that holds even if no record follows the moment: those that did may
+// have been removed too.
 func (f *forkRun) mayLackKeys(p *forkedPartition) bool {
-	return p.inexact || f.ofCopy && (p.cut || p.more && f.until != math.MaxInt64)
+	_, named := f.ends[p.TopicPartition.Partition]
+	endsEarly := len(p.rows) > 0 && p.end < p.rows[len(p.rows)-1].EndOffset
+	return p.inexact || f.ofCopy && (named || f.until != math.MaxInt64 || endsEarly)
 }
 
 // warnOfKeys says what compaction may have taken from the partitions that print has shown.
 func (f *forkRun) warnOfKeys(partitions []*forkedPartition) {
 	isCompacted := func(p *forkedPartition) bool { return compactedTo(within(p.rows, p.start, p.end)) > 0 }
 	if !f.compacts && slices.ContainsFunc(partitions, isCompacted) {
-		f.say("topic %s was compacted earlier, and the fork lacks overwritten records. A fork with a cut gets those "+
-			"that are still in the bucket, by default for a day", f.topic)
+		f.say("topic %s was compacted earlier, and the fork lacks overwritten records. The bucket keeps those only "+
+			"for a while, by default a day", f.topic)
 	}
 	if slices.ContainsFunc(f.shown, func(r newtopic.Range) bool { return r.MayLackKeys }) {
 		f.say("topic %s was compacted: keys that were overwritten or deleted after these offsets may be missing in "+

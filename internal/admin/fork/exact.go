@@ -16,6 +16,8 @@ import (
 
 // listSegments sets p.rows to the segments that have the most records.
 func (f *forkRun) listSegments(ctx context.Context, p *forkedPartition) (err error) {
+	isFirst := !p.isListed
+	p.isListed = true
 	p.versions = versions{}
 	if p.rows, err = f.forker.Segments(ctx, p.TopicPartition); err != nil {
 		return err
@@ -30,6 +32,9 @@ func (f *forkRun) listSegments(ctx context.Context, p *forkedPartition) (err err
 	}
 	if held, err = f.withoutErased(held); err != nil {
 		return err
+	}
+	if isFirst {
+		p.removed = idsOf(held)
 	}
 	boundCopy(live)
 	p.versions = versions{live: live, held: held}
@@ -65,25 +70,20 @@ func boundCopy(rows []metadata.RemoteSegment) {
 // chooseSegments sets p.rows to the segments that a fork which ends at p.end shares, and p.inexact.
 func (f *forkRun) chooseSegments(ctx context.Context, p *forkedPartition) (err error) {
 	p.inexact = false
-	if len(p.versions.live) == 0 {
+	if !p.hasVersions() {
 		return nil
 	}
 	isWhole := func() bool { return compactedTo(within(p.rows, p.start, p.end)) <= p.end }
 
-	p.rows = p.versions.upTo(p.start, p.end)
-	if p.cut && !f.compacts {
-		// The fork is to keep all records, as after a cleanup.policy that was a mistake.
-		p.rows = p.versions.oldest(p.start)
-	}
-	if !p.cut && !isWhole() {
+	p.rows = f.wantedVersions(p)
+	if !isWhole() {
 		if err := f.takeLater(ctx, p); err != nil {
 			return err
 		}
-		p.rows = p.versions.upTo(p.start, p.end)
+		p.rows = f.wantedVersions(p)
 	}
 
-	// Without a cut, the held segments were live when the command began.
-	if p.cut && slices.ContainsFunc(within(p.rows, p.start, p.end), isHeld) {
+	if slices.ContainsFunc(within(p.rows, p.start, p.end), p.wasRemoved) {
 		denied := f.AuthorizeRemoved()
 		if denied != nil && !f.allowGaps {
 			return fmt.Errorf("the fork would have records that compaction has removed: %w. With `allow_gaps` it "+
@@ -101,6 +101,21 @@ func (f *forkRun) chooseSegments(ctx context.Context, p *forkedPartition) (err e
 	p.inexact, err = f.missesMoment(ctx, p)
 	return err
 }
+
+// wantedVersions returns the segments that have the most records if the fork is to keep them all, as after a
+// cleanup.policy that was a mistake. Otherwise it returns the newest ones with the state at p.end.
+func (f *forkRun) wantedVersions(p *forkedPartition) []metadata.RemoteSegment {
+	if f.compacts {
+		return p.versions.upTo(p.start, p.end)
+	}
+	return p.versions.oldest(p.start)
+}
+
+// wasRemoved reports whether row was replaced before the command began. Any reader could have read the others.
+func (p *forkedPartition) wasRemoved(row metadata.RemoteSegment) bool { return p.removed[row.ID] }
+
+// hasVersions reports whether p was compacted in the bucket.
+func (p *forkedPartition) hasVersions() bool { return len(p.versions.live) > 0 }
 
 // missesMoment reports whether the moment lies among compacted records, although p.end does not. The search for the
 // moment passes over them if none is left from there on.

@@ -56,6 +56,7 @@ type forkRun struct {
 	compacts         bool // by its cleanup.policy
 	compactsInBucket bool // the cluster does
 	ofCopy           bool // it does not, and the bucket has a copy of the log; known when the uploads are done
+	printsLate       bool // what the fork has is certain only when it holds the segments
 
 	bucket tiering.Bucket
 	forker *tiering.Forker
@@ -69,13 +70,17 @@ type forkedPartition struct {
 	start int64                    // of the original's log, which retention may raise meanwhile
 	end   int64                    // of what is in the bucket if more is wanted
 	more  bool                     // the bucket lacks records that are wanted, perhaps
-	cut   bool                     // an offset or the moment has set end, and later records are left out
 	stays int64                    // end of the log when its leader first promised an upload; -1: it has not
 
 	moment *tiering.Moment // finds the end for until
+	// cut is true if later uploads cannot move end. With a moment that depends on the partition's traffic, so it must
+	// not decide what the fork has below end, or who may have that.
+	cut bool
 
-	versions versions // empty unless it was compacted in the bucket
-	inexact  bool     // rows lack records in favour of some behind end
+	isListed bool               // listSegments has run
+	removed  map[uuid.UUID]bool // the segments that were held then
+	versions versions           // empty unless it was compacted in the bucket
+	inexact  bool               // rows lack records in favour of some behind end
 }
 
 func (f *forkRun) say(format string, args ...any) { _, _ = fmt.Fprintf(f.Out, format+"\n", args...) }
@@ -148,8 +153,9 @@ func (f *forkRun) run(ctx context.Context) error {
 		return err
 	}
 
-	// Where the fork of a compacted topic ends is certain only when it holds the segments.
-	if f.dryRun || !f.compacts && !f.ofCopy {
+	// Compaction may move the ends meanwhile, and the segments that it has replaced may go.
+	f.printsLate = f.compacts || f.ofCopy || slices.ContainsFunc(partitions, (*forkedPartition).hasVersions)
+	if f.dryRun || !f.printsLate {
 		if err := f.print(partitions); err != nil {
 			return err
 		}
@@ -299,7 +305,7 @@ func (f *forkRun) fork(ctx context.Context, partitions []*forkedPartition) error
 		return fmt.Errorf("%w. No topic was made; you may repeat the command", err)
 	}
 
-	if f.compacts || f.ofCopy {
+	if f.printsLate {
 		if err := f.print(partitions); err != nil {
 			return err
 		}

@@ -2,6 +2,7 @@ package fork
 
 import (
 	"context"
+	"math"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -59,7 +60,9 @@ func (f *forkRun) mayHaveCommits(ctx context.Context, p *forkedPartition) bool {
 		return false
 	}
 	producers, _, err := tiering.ProducersAt(ctx, f.bucket, &p.rows[i]) // a shared segment has none
-	return err != nil || p.rows[i].Shares != nil && p.cut ||
+	// The cut of another partition may split a transaction of this one.
+	hasCuts := f.until != math.MaxInt64 || len(f.ends) > 0
+	return err != nil || p.rows[i].Shares != nil && hasCuts ||
 		slices.ContainsFunc(producers, func(p commitlog.ProducerInfo) bool { return p.CoordinatorEpoch >= 0 })
 }
 

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"slices"
 
+	"github.com/google/uuid"
+
 	"varve/metadata"
 )
 
@@ -82,4 +84,10 @@ func compactedTo(rows []metadata.RemoteSegment) (offset int64) {
 	return offset
 }
 
-func isHeld(row metadata.RemoteSegment) bool { return row.State != metadata.SegmentLive }
+func idsOf(rows []metadata.RemoteSegment) map[uuid.UUID]bool {
+	ids := make(map[uuid.UUID]bool, len(rows))
+	for i := range rows {
+		ids[rows[i].ID] = true
+	}
+	return ids
+}

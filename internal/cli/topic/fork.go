@@ -30,7 +30,10 @@ uploaded first. The command warns if timestamps are out of order, so that the fo
 
 The fork of a compacted topic is compacted, too. It has each key as it was at the cut, for by default a day after
 compaction has removed that value. Later the command names the earliest exact moment, and needs --allow-gaps. Below
-feature level 5 it only warns that keys which changed after the cut may be missing, or have an earlier value.`
+feature level 5 it only warns that keys which changed after the cut may be missing, or have an earlier value.
+
+If a topic is no longer compacted, its fork also has the records that compaction has removed, for as long as the bucket
+keeps them. That needs no --at.`
 
 func topicForkCommand() *cobra.Command {
 	var place connect.Flags

@@ -124,9 +124,9 @@ func TestAForkUndoesOverwrites(t *testing.T) {
 	c.wantAll("first", "0:a=1 1:b=1 2:"+forgotten+"=1")
 	c.says("topic fork flights whole --offset 0:7")
 	c.wantAll("whole", "0:a=1 1:b=1 2:"+forgotten+"=1 3:"+forgotten+"= 4:a=bad 5:b= 6:c=bad")
-	c.says("topic fork flights all", "was compacted earlier")
-	c.wantCompactedTo("all", 7)
-	c.wantKeys("all", "a=bad c=bad")
+	c.says("topic fork flights all")
+	c.wantCompactedTo("all", 0)
+	c.wantAll("all", "0:a=1 1:b=1 2:"+forgotten+"=1 3:"+forgotten+"= 4:a=bad 5:b= 6:c=bad")
 
 	// The object with the key stays for a fork, but no new one gets it.
 	c.expect(false, "erase flights --key "+forgotten, "stay for topic")
