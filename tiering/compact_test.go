@@ -416,6 +416,48 @@ func TestALatePartitionWithoutBudgetIsOverdue(t *testing.T) {
 	}
 }
 
+func TestARecordFromTheFutureKeepsNoDeletedValue(t *testing.T) {
+	t.Parallel()
+	for _, minLag := range []string{"0", "1"} {
+		t.Run("min.compaction.lag.ms="+minLag, func(t *testing.T) {
+			t.Parallel()
+			s := startCompacting(t, map[string]string{"min.cleanable.dirty.ratio": "1", "max.compaction.lag.ms": "1",
+				"min.compaction.lag.ms": minLag})
+			putFromFuture := func(key string) {
+				b := record.NewBuilder().Add(time.Now().AddDate(70, 0, 0).UnixMilli(), []byte(key), []byte("1"))
+				_, err := s.partition.Append(b.Build(), -1, time.Now())
+				must(t, err)
+			}
+			compactUpTo := func(end int64) {
+				eventually(t, func() bool { s.compact(); return s.state().CleanOffset == end })
+			}
+
+			putFromFuture("x")
+			s.put("a=1")
+			compactUpTo(2)
+			putFromFuture("y")
+			s.put("a")
+			compactUpTo(4)
+			s.want("x=1", "y=1", "a")
+		})
+	}
+}
+
+func TestAMinimumLagAboveTheMaximumMakesAPartitionOverdue(t *testing.T) {
+	t.Parallel()
+	s := startCompacting(t, map[string]string{"max.compaction.lag.ms": "1"})
+	s.set("min.compaction.lag.ms", "3600000") // as a default of the brokers can
+	s.put("a=1", "a")
+	eventually(t, func() bool { s.compact(); return strings.Contains(s.state().WaitsFor, "min.compaction.lag.ms") })
+
+	s.set("min.compaction.lag.ms", "0")
+	s.compact()
+	s.want("a")
+	if state := s.state(); state.WaitsFor != "" {
+		t.Errorf("after the pass the state is %+v", state)
+	}
+}
+
 // Each call of a pass fails once, before or after its work.
 func TestAPassThatFailsLosesNothing(t *testing.T) {
 	t.Parallel()

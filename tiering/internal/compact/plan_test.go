@@ -21,7 +21,7 @@ func rowsOf(sizes ...int64) (rows []metadata.RemoteSegment) {
 		at := noon.Add(time.Duration(i+1-len(sizes)) * time.Hour)
 		rows = append(rows, metadata.RemoteSegment{BaseOffset: int64(10 * i), EndOffset: int64(10*i + 10),
 			LogBytes:     size,
-			MaxTimestamp: at.UnixMilli()})
+			MaxTimestamp: at.UnixMilli(), CreatedAt: at})
 	}
 	return rows
 }
@@ -53,7 +53,7 @@ func TestAPassIsDueByKafkasSettings(t *testing.T) {
 			cfg.MaxCompactionLagMs = c.maxLag
 		}
 		b := backlog{now: noon, config: cfg, size: c.clean + bytesOf(c.dirty), dirty: c.dirty, unfinished: c.unfinished,
-			beganMs: noon.Add(-2 * time.Hour).UnixMilli()}
+			before: &rowsOf(1, 1, 1)[0]}
 
 		n, _ := b.oldEnough()
 		if !b.isDue(n) {
@@ -61,6 +61,49 @@ func TestAPassIsDueByKafkasSettings(t *testing.T) {
 		}
 		if n != c.want {
 			t.Errorf("%s: the pass takes %d segments, want %d", name, n, c.want)
+		}
+	}
+}
+
+// The clean segment was uploaded at ten, and the dirty one at eleven.
+func TestTimestampsPostponeNoPassAndMakeNoneOverdue(t *testing.T) {
+	t.Parallel()
+	future, past := noon.AddDate(73, 0, 0).UnixMilli(), noon.AddDate(-1, 0, 0).UnixMilli()
+	for name, c := range map[string]struct {
+		timestamp      int64
+		isFirst        bool
+		minLag, maxLag time.Duration
+		due, late      bool
+		next           time.Duration // from noon until the next look; 0: none
+	}{
+		"future":                {timestamp: future, maxLag: 2 * time.Hour, due: true, late: true},
+		"future, in time":       {timestamp: future, maxLag: 3 * time.Hour, next: time.Hour},
+		"future, first segment": {timestamp: future, isFirst: true, maxLag: time.Hour, due: true, late: true},
+		"future, minimum lag":   {timestamp: future, minLag: time.Hour, maxLag: time.Hour, due: true, late: true},
+		"future, too young": {timestamp: future, minLag: 2 * time.Hour, maxLag: 5 * time.Hour,
+			next: time.Hour},
+		"none":            {timestamp: -1, maxLag: 2 * time.Hour, due: true, late: true},
+		"none, too young": {timestamp: -1, minLag: 2 * time.Hour, maxLag: 2 * time.Hour, late: true, next: time.Hour},
+		"past":            {timestamp: past, maxLag: 3 * time.Hour, due: true, next: time.Hour},
+	} {
+		rows := rowsOf(100, 1, 0)
+		rows[0].MaxTimestamp, rows[1].MaxTimestamp = c.timestamp, c.timestamp
+		b := backlog{now: noon, size: 101, before: &rows[0], dirty: rows[1:2], config: &config.Topic{
+			MinCleanableDirtyRatio: .5, MinCompactionLagMs: c.minLag.Milliseconds(),
+			MaxCompactionLagMs: c.maxLag.Milliseconds()}}
+		if c.isFirst {
+			b.before = nil
+		}
+
+		n, retry := b.oldEnough()
+		retry = earliest(retry, b.nextByLag())
+		var next time.Duration
+		if !retry.IsZero() {
+			next = retry.Sub(noon)
+		}
+		if b.isDue(n) != c.due || b.isLate() != c.late || next != c.next || b.heldBackBy() != "" {
+			t.Errorf("%s: due %v, late %v, next in %v, held back by %q", name, b.isDue(n), b.isLate(), next,
+				b.heldBackBy())
 		}
 	}
 }

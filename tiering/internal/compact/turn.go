@@ -53,10 +53,10 @@ func (t *turn) load(ctx context.Context) (err error) {
 		return err
 	}
 	first := manifest.SegmentOf(rows, from)
-	t.backlog = backlog{now: now, config: t.partition.Config(), size: t.live.LogBytes, dirty: rows[first:], beganMs: -1,
+	t.backlog = backlog{now: now, config: t.partition.Config(), size: t.live.LogBytes, dirty: rows[first:],
 		unfinished: l.RemoteCompacted() > from}
-	for i := max(first-1, 0); i < len(rows) && t.backlog.beganMs < 0; i++ {
-		t.backlog.beganMs = rows[i].MaxTimestamp
+	if first > 0 {
+		t.backlog.before = &rows[first-1]
 	}
 	return nil
 }
@@ -65,9 +65,7 @@ func (t *turn) load(ctx context.Context) (err error) {
 func (t *turn) run(ctx context.Context) (retry time.Time, err error) {
 	b := t.backlog
 	n, retry := b.oldEnough()
-	if !b.isLate() {
-		retry = earliest(retry, b.deadline())
-	}
+	retry = earliest(retry, b.nextByLag())
 
 	// Only a small partition is worth a pass for its tombstones alone.
 	hasTombstones := t.state.HasTombstones && isSmall(t.live)
@@ -80,7 +78,7 @@ func (t *turn) run(ctx context.Context) (retry time.Time, err error) {
 	}
 	expires := hasTombstones && t.state.Horizon.Offset > 0 && t.state.Pending.Offset == 0
 	if !b.isDue(n) && !expires {
-		return retry, t.noteOverdue(ctx, "")
+		return retry, t.noteOverdue(ctx, b.heldBackBy())
 	}
 
 	o, err := t.findObstacle(ctx, n)
