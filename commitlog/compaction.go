@@ -70,7 +70,7 @@ func (l *Log) DirtyByClocks(stable int64, own, now time.Time) Dirty {
 
 		// Records above the last stable offset may still be aborted or truncated. They must not
 		// remove older records of their keys.
-		young := cfg.MinLag > 0 && now.Sub(time.UnixMilli(s.maxTs.Load())) < cfg.MinLag ||
+		young := cfg.MinLag > 0 && now.Sub(s.writtenBy()) < cfg.MinLag ||
 			uploadTime > 0 && own.Sub(v.segments[i+1].w.created) < uploadTime
 		if young || end > stable || end > l.Durable() || !s.sealedOnDisk() {
 			break
@@ -94,11 +94,30 @@ func (l *Log) DirtyByClocks(stable int64, own, now time.Time) Dirty {
 // place of an earlier delay: the zero time ends that.
 func (l *Log) DelayCompaction(until time.Time) { l.delayed.Store(until.UnixMilli()) }
 
-// olderThan reports whether the first batch of a segment is from before t.
+// writtenBy returns the time from which the age of the newest record counts. A timestamp from the
+// future must not keep compaction from a segment, and all later ones.
+func (s *segment) writtenBy() time.Time {
+	ms := s.modified.Load()
+	if newest := s.maxTs.Load(); newest >= 0 {
+		ms = min(ms, newest)
+	}
+	return time.UnixMilli(ms)
+}
+
+// olderThan reports whether the first batch of a sealed segment was appended before t, or has a
+// timestamp from before t.
 func olderThan(s *segment, t time.Time) bool {
 	if s.size() < record.HeaderSize {
 		return false
 	}
+	appended := s.w.firstAppend
+	if appended.IsZero() { // the segment was opened or rewritten since
+		appended = time.UnixMilli(s.modified.Load())
+	}
+	if appended.Before(t) {
+		return true
+	}
+
 	b, err := s.readBatch(0, record.HeaderSize)
 	return err == nil && b.MaxTimestamp() >= 0 && time.UnixMilli(b.MaxTimestamp()).Before(t)
 }

@@ -89,6 +89,7 @@ func (c *cleaner) cleanDirtiest(now time.Time) (goOn bool) {
 	c.passing.Lock()
 	defer c.passing.Unlock()
 	c.metrics.lastRun.SetToCurrentTime()
+	c.sealOverdue(time.Now())
 	p, dirty := c.dirtiest(now)
 	if p == nil {
 		return false
@@ -131,6 +132,24 @@ func (c *cleaner) cleanDirtiest(now time.Time) (goOn bool) {
 		return true // the others have their turn at once
 	}
 	return false
+}
+
+// sealOverdue seals the active segments that have waited for max.compaction.lag.ms, by this broker's clock. An append
+// does so only if its timestamp is that much later than the segment's first, and no append may come.
+func (c *cleaner) sealOverdue(own time.Time) {
+	for _, p := range *c.m.partitions.Load() {
+		if p.log.Load() == nil || p.failed.Load() != nil {
+			continue
+		}
+		cfg := p.cfg.Load()
+		if isLocal := cfg.CleanupCompact && !cfg.CompactsInBucket(); !isLocal {
+			continue
+		}
+		if err := p.RollIfDue(own, config.Milliseconds(cfg.MaxCompactionLagMs)); err != nil && !p.removed.Load() {
+			c.m.cfg.Logger.Warn("a segment is not sealed for max.compaction.lag.ms", "topic", p.topic,
+				"partition", p.key.Partition, "error", err, "hint", "make space on the disk; it is tried again")
+		}
+	}
 }
 
 // unconverted returns the first offset that p's latest-value table has yet to convert: 0 if that is unknown, and nil

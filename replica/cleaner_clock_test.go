@@ -108,3 +108,45 @@ func logContains(t *testing.T, p *Partition, part []byte) bool {
 	}
 	return false
 }
+
+// The clock of Postgres is two hours ahead of the appends, and their timestamps 70 years.
+func TestTimestampsFromTheFutureDelayNoCompaction(t *testing.T) {
+	for _, minLag := range []string{"0", "3600000"} {
+		settings := maps.Clone(smallCompacted)
+		settings["min.cleanable.dirty.ratio"] = "1"
+		settings["min.compaction.lag.ms"] = minLag
+		settings["max.compaction.lag.ms"] = "3600000"
+		m, p := compacting(t, settings)
+		appendFromFuture(t, p[0], 50)
+
+		eventually(t, "a log that is due", func() bool {
+			due, _ := m.cleaner.dirtiest(time.Now().Add(2 * time.Hour))
+			return due != nil
+		})
+		if due, dirty := m.cleaner.dirtiest(time.Now()); due != nil {
+			t.Errorf("due before its time: %+v", dirty)
+		}
+	}
+}
+
+func TestTheActiveSegmentIsCompactedByTheMaximumLag(t *testing.T) {
+	m, p := compacting(t, map[string]string{"cleanup.policy": "compact", "max.compaction.lag.ms": "1"})
+	appendFromFuture(t, p[0], 2)
+	size := p[0].Log().Size()
+
+	eventually(t, "a compacted log", func() bool {
+		return m.CompactOnce(t.Context()) == nil && p[0].Log().Size() == size/2
+	})
+}
+
+// appendFromFuture appends n batches of one key.
+func appendFromFuture(t *testing.T, p *Partition, n int) {
+	t.Helper()
+	future := time.Now().AddDate(70, 0, 0).UnixMilli()
+	for range n {
+		b := record.NewBuilder().Add(future, []byte("k"), make([]byte, 100)).Build()
+		if _, err := p.Append(b, -1, time.Now()); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
