@@ -1,8 +1,8 @@
 package where
 
 import (
-	"encoding/json"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"testing"
 
@@ -18,11 +18,15 @@ var (
 	numbers = []string{"0", "-0", "0.0e5", "1", "1.0", "10e-1", "0.1E+1", "-1", "-1.5", "-15", "1.1", "1.10", "0.011e2",
 		"0.01", "100", "9007199254740993", "9007199254740992", "1e400", "10e399", "1e-400", "1e0000002", "1e999999",
 		"1e999999999", "2e999999999", "1e-999999999", "1e9999999999", "0e99999999999999999999",
-		strings.Repeat("9", 70), strings.Repeat("9", 69) + "8", strings.Repeat("9", 71)}
+		strings.Repeat("9", 70), strings.Repeat("9", 69) + "8", strings.Repeat("9", 71),
+		"1e1000000000000000000", "10e999999999999999999", "1e-1000000000000000000", "-1e1000000000000000001"}
 	words = []string{"true", "false", "null", `"true"`, `"null"`, `"1"`, `"1.0"`, `"\u0031"`, `" 1"`, `"01"`, `"1."`,
 		`"1e"`, `"1e+"`, `"-"`, `"+1"`, `"Inf"`, `"1e5x"`, `"{}"`, `"]\"}"`, `"\\\\"`, `"ü"`, `"\u00FC"`, `"😀"`,
 		`"\ud83d\ude00"`, `"\ud83d\ud83d\ude00"`, `"\ude00x"`, `"\ud83d\n"`, "\"\xe2\x82\"", `"\/\b\f\n\r\t"`}
 	operators = []string{"=", "==", ":", "!=", "<", "<=", ">", ">="}
+
+	// looseNumbers are no JSON, so only operands are spelled like this.
+	looseNumbers = []string{".5", "-.5", "1.", "01", "+1", "00.010e2", ".", "+", "1.e0", ".e1", "+-1", "1e+-1"}
 )
 
 type generator struct{ *rand.Rand }
@@ -67,9 +71,9 @@ func compareWithReference(t *testing.T, text, value string) bool {
 		return false
 	}
 	data := append([]byte{}, value...)
-	matches, unreadable := clause.Check(data)
-	if matches != referenceMatch(clause, data) || unreadable == json.Valid(data) {
-		t.Fatalf("%q on %.300q: matches %v, unreadable %v", text, value, matches, unreadable)
+	matches, unknown := clause.Check(data)
+	if want, wantUnknown := referenceCheck(clause, data); matches != want || unknown != wantUnknown {
+		t.Fatalf("%q on %.300q: matches %v, unknown %v", text, value, matches, unknown)
 	}
 	return matches
 }
@@ -97,9 +101,55 @@ func TestScalarsCompareAsInTheReference(t *testing.T) {
 	t.Parallel()
 	scalars := append(append([]string{}, numbers...), words...)
 	for _, field := range scalars {
-		for _, operand := range scalars {
+		for _, operand := range slices.Concat(scalars, looseNumbers) {
 			compareWithReference(t, "a = "+operand, `{"a":`+field+`}`)
 			compareWithReference(t, "a < "+operand, `{"a":`+field+`}`)
+		}
+	}
+}
+
+func TestAValueIsComparedOrCounted(t *testing.T) {
+	t.Parallel()
+	const matches, fails, unknown = "matches", "fails", "unknown"
+	wei := "1" + strings.Repeat("0", 74)
+	for _, c := range []struct{ field, comparison, want string }{
+		{"0.75", "> .5", matches},
+		{"0.25", "> .5", fails},
+		{`"0.25"`, "> .5", fails},
+		{"0.5", "= .5", matches},
+		{"7", "> 05", matches},
+		{`"06"`, "> 05", matches},
+		{`"7"`, "= 007", fails},
+		{wei, "> 1000", matches},
+		{`"` + wei + `"`, "> 1000", matches},
+		{wei + "1", "> " + wei + "0", matches},
+		{wei, "= 1e74", matches},
+		{"1." + strings.Repeat("0", 100_000) + "1", "> 1", matches},
+		{"2e999999999", "> 1e999999999", matches},
+		{"1e" + strings.Repeat("1", 100_000), "> 1e" + strings.Repeat("9", 490), matches},
+		{"1e-" + strings.Repeat("1", 100_000), "> 0", matches},
+
+		{"7", `> "0.5"`, unknown},
+		{"7", "> 5ms", unknown},
+		{`"many"`, "> 5", unknown},
+		{`"05"`, "> 1", unknown},
+		{"true", "> false", unknown},
+		{"[7]", "> 5", unknown},
+		{"null", "> 5", unknown},
+		{"null", "> 5 and a != null", fails},
+		{"null", "> 5 and b = 1", fails},
+		{"null", "> 5 and a != 1", unknown},
+		{`"many"`, "!= 5", matches},
+	} {
+		got := fails
+		switch isMatch, isUnknown := mustParse(t, "a "+c.comparison).Check([]byte(`{"a":` + c.field + `}`)); {
+		case isMatch:
+			got = matches
+		case isUnknown:
+			got = unknown
+		}
+		if got != c.want {
+			t.Errorf("%.20s %.30s: %s, want %s", c.field, c.comparison, got, c.want)
 		}
 	}
 }
@@ -154,7 +204,8 @@ func TestMatchDoesNotAllocate(t *testing.T) {
 
 func BenchmarkMatch(b *testing.B) {
 	clause, value := mustParse(b, "items[0].cents > 500"), []byte(order)
-	for name, match := range map[string]func(Clause, []byte) bool{"scan": Clause.Match, "reference": referenceMatch} {
+	checks := map[string]func(Clause, []byte) (bool, bool){"scan": Clause.Check, "reference": referenceCheck}
+	for name, match := range checks {
 		b.Run(name, func(b *testing.B) {
 			b.ReportAllocs()
 			b.SetBytes(int64(len(value)))

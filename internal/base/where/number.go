@@ -7,52 +7,49 @@ import (
 )
 
 const (
-	// maxNumberLen characters fit into numberPrecision bits, so 64-bit ids compare exactly.
-	maxNumberLen    = 70
-	numberPrecision = 256
-	// maxExponentLen digits keep a number far from the limits of big.Float, at which it becomes infinite or zero.
-	maxExponentLen = 6
+	// smallExponentLen digits fit into an int64, together with the length of a value.
+	smallExponentLen = 18
+	// maxExponentLen digits exceed the exponent of any operand. Further ones would only cost time.
+	maxExponentLen = maxWhereLen + 1
 )
 
-// A number is a JSON number, as sign × 0.digits × 10^exponent.
+// A number is a decimal one of any length, as sign × 0.digits × 10^(exponent + hugeExponent).
 type number struct {
-	text     []byte
-	sign     int
-	digits   [maxNumberLen]byte // from the first that is not 0, as values; the rest are zero
-	exponent int
-	extreme  bool // the exponent is too long, and only text is set
+	sign            int
+	whole, fraction []byte // the digits, from the first that is not 0
+	exponent        int64
+	hugeExponent    *big.Int // nil: 0
+	isJSON          bool     // as .5, 5., 05 and +5 are not
 }
 
-// parseNumber returns false unless text is a JSON number. The result aliases text.
+// parseNumber returns false unless text is a decimal number. The result aliases text.
 func parseNumber(text []byte) (n number, ok bool) {
-	if len(text) > maxNumberLen {
-		return n, false
-	}
-	rest, negative := bytes.CutPrefix(text, []byte("-"))
+	sign, rest := cutSign(text)
 	whole, rest := cutDigits(rest)
-	if len(whole) == 0 || len(whole) > 1 && whole[0] == '0' {
-		return n, false
+	rest, hasPoint := bytes.CutPrefix(rest, []byte("."))
+	fraction, rest := cutDigits(rest)
+	if len(whole)+len(fraction) == 0 || len(rest) > 0 && !n.parseExponent(rest) {
+		return number{}, false
 	}
-	var fraction []byte
-	if len(rest) > 0 && rest[0] == '.' {
-		fraction, rest = cutDigits(rest[1:])
-		if len(fraction) == 0 {
-			return n, false
-		}
-	}
-	n.text = text
-	if len(rest) > 0 && !n.parseExponent(rest) {
-		return n, false
-	}
-	if n.extreme {
-		return n, n.float() != nil
-	}
+	isPlain := len(whole) == 1 || len(whole) > 1 && whole[0] != '0'
+	n.isJSON = text[0] != '+' && isPlain && (!hasPoint || len(fraction) > 0)
 
-	n.setDigits(whole, fraction)
-	if negative {
-		n.sign = -n.sign
+	n.whole, n.fraction = withoutZeros(whole), fraction
+	if len(n.whole) == 0 {
+		n.fraction = withoutZeros(fraction)
+	}
+	n.exponent += int64(len(n.whole) + len(n.fraction) - len(fraction))
+	if len(n.whole)+len(n.fraction) > 0 {
+		n.sign = sign
 	}
 	return n, true
+}
+
+func cutSign(text []byte) (sign int, rest []byte) {
+	if rest, negative := bytes.CutPrefix(text, []byte("-")); negative {
+		return -1, rest
+	}
+	return 1, bytes.TrimPrefix(text, []byte("+"))
 }
 
 func cutDigits(text []byte) (digits, rest []byte) {
@@ -63,68 +60,61 @@ func cutDigits(text []byte) (digits, rest []byte) {
 	return text[:end], text[end:]
 }
 
-// parseExponent reports whether text is an exponent, such as e-5.
+// withoutZeros leaves out the leading ones.
+func withoutZeros(digits []byte) []byte { return bytes.TrimLeft(digits, "0") }
+
+// parseExponent reports whether text, which is not empty, is an exponent such as e-5.
 func (n *number) parseExponent(text []byte) bool {
-	if len(text) < 2 || text[0] != 'e' && text[0] != 'E' {
+	sign, rest := cutSign(text[1:])
+	digits, rest := cutDigits(rest)
+	if text[0] != 'e' && text[0] != 'E' || len(digits) == 0 || len(rest) > 0 {
 		return false
-	}
-	negative := text[1] == '-'
-	if negative || text[1] == '+' {
-		text = text[1:]
-	}
-	digits, rest := cutDigits(text[1:])
-	if len(digits) == 0 || len(rest) > 0 {
-		return false
-	}
-	if len(digits) > maxExponentLen {
-		n.extreme = true
-		return true
 	}
 
-	for _, digit := range digits {
-		n.exponent = 10*n.exponent + int(digit-'0')
+	digits = withoutZeros(digits)
+	if len(digits) > smallExponentLen {
+		n.hugeExponent, _ = new(big.Int).SetString(string(digits[:min(len(digits), maxExponentLen)]), 10)
+		n.hugeExponent.Mul(n.hugeExponent, big.NewInt(int64(sign)))
+		return true
 	}
-	if negative {
-		n.exponent = -n.exponent
+	for _, digit := range digits {
+		n.exponent = 10*n.exponent + int64(sign)*int64(digit-'0')
 	}
 	return true
 }
 
-// setDigits leaves out leading zeros, and moves the exponent to make up for that.
-func (n *number) setDigits(whole, fraction []byte) {
-	n.exponent += len(whole)
-	count := 0
-	for _, part := range [][]byte{whole, fraction} {
-		for _, digit := range part {
-			if count == 0 && digit == '0' {
-				n.exponent--
-				continue
-			}
-			n.digits[count] = digit - '0'
-			count++
-		}
-	}
-	n.sign = min(count, 1)
-}
-
-// float returns nil if the exponent is out of range.
-func (n *number) float() *big.Float {
-	float, _, err := big.ParseFloat(string(n.text), 10, numberPrecision, big.ToNearestEven)
-	if err != nil {
-		return nil
-	}
-	return float
-}
-
-// compare returns -1, 0 or 1, as cmp.Compare does.
+// compare returns -1, 0 or 1, as cmp.Compare does. One of the numbers is an operand.
 func (n *number) compare(other *number) int {
-	switch {
-	case n.extreme || other.extreme:
-		return n.float().Cmp(other.float())
-	case n.sign != other.sign:
+	if n.sign != other.sign || n.sign == 0 {
 		return cmp.Compare(n.sign, other.sign)
-	case n.exponent != other.exponent:
-		return n.sign * cmp.Compare(n.exponent, other.exponent)
 	}
-	return n.sign * bytes.Compare(n.digits[:], other.digits[:])
+
+	order := cmp.Compare(n.exponent, other.exponent)
+	if n.hugeExponent != nil || other.hugeExponent != nil {
+		order = n.wholeExponent().Cmp(other.wholeExponent())
+	}
+	length := max(len(n.whole)+len(n.fraction), len(other.whole)+len(other.fraction))
+	for i := 0; order == 0 && i < length; i++ {
+		order = cmp.Compare(n.digit(i), other.digit(i))
+	}
+	return n.sign * order
+}
+
+func (n *number) wholeExponent() *big.Int {
+	sum := big.NewInt(n.exponent)
+	if n.hugeExponent != nil {
+		sum.Add(sum, n.hugeExponent)
+	}
+	return sum
+}
+
+// digit returns the one at an index, and 0 behind the last.
+func (n *number) digit(i int) byte {
+	switch {
+	case i < len(n.whole):
+		return n.whole[i]
+	case i-len(n.whole) < len(n.fraction):
+		return n.fraction[i-len(n.whole)]
+	}
+	return '0'
 }

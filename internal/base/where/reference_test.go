@@ -2,27 +2,34 @@ package where
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"math/big"
+	"regexp"
 	"strconv"
 	"strings"
 )
 
-// referenceMatch is Match by encoding/json and math/big. It defines what a clause means.
-func referenceMatch(all Clause, value []byte) bool {
-	if len(all) == 0 {
-		return true
+// referenceCheck is Check by encoding/json and math/big. It defines what a clause means.
+func referenceCheck(all Clause, value []byte) (matches, unknown bool) {
+	if !json.Valid(value) {
+		return false, true
 	}
 	for _, c := range all {
 		field := value
 		for _, step := range c.path {
 			field = referenceChild(field, step)
 		}
-		if field == nil || !referenceHolds(c, string(field)) {
-			return false
+		if field == nil {
+			return false, false
 		}
+		holds, isComparable := referenceHolds(c, string(field))
+		if isComparable && !holds {
+			return false, false
+		}
+		unknown = unknown || !isComparable
 	}
-	return json.Valid(value)
+	return !unknown, unknown
 }
 
 // referenceChild returns a member of a JSON object or array, or nil. Of equal names the last counts.
@@ -49,41 +56,49 @@ func referenceChild(data []byte, step string) (found []byte) {
 }
 
 // referenceHolds compares a field, which is valid JSON.
-func referenceHolds(c comparison, field string) bool {
+func referenceHolds(c comparison, field string) (holds, isComparable bool) {
 	text, _ := unquote(field) // valid JSON has no bad string
 	isString := field[0] == '"'
-	number := referenceNumber(text)
-	var operand *big.Float
-	if !c.quoted {
-		operand = referenceNumber(string(c.text))
-	}
-	numeric := operand != nil && number != nil
+	operand := string(c.text)
+	isNumber := !c.quoted && decimal.MatchString(operand)
+	numeric := isNumber && decimal.MatchString(text) && json.Valid([]byte(text))
 
 	if !strings.ContainsAny(c.operator, "<>") {
-		equal := text == string(c.text) && (isString || !c.quoted) || numeric && !isString && number.Cmp(operand) == 0
-		return equal != (c.operator == "!=")
+		equal := text == operand && (isString || !c.quoted) ||
+			numeric && !isString && referenceOrder(text, operand) == 0
+		return equal != (c.operator == "!="), true
 	}
 	var order int
 	switch {
 	case numeric:
-		order = number.Cmp(operand)
-	case isString && operand == nil:
-		order = strings.Compare(text, string(c.text))
+		order = referenceOrder(text, operand)
+	case isString && (!isNumber || !json.Valid(c.text)):
+		order = strings.Compare(text, operand)
 	default:
-		return false
+		return false, false
 	}
 	return order < 0 && c.operator[0] == '<' || order > 0 && c.operator[0] == '>' ||
-		order == 0 && strings.HasSuffix(c.operator, "=")
+		order == 0 && strings.HasSuffix(c.operator, "="), true
 }
 
-// referenceNumber returns nil unless text is a JSON number.
-func referenceNumber(text string) *big.Float {
-	if len(text) > maxNumberLen || !json.Valid([]byte(text)) {
-		return nil
+var decimal = regexp.MustCompile(`^([-+]?(?:\d+\.?\d*|\.\d+))(?:[eE]([-+]?\d+))?$`)
+
+// referenceOrder compares two decimal numbers as fractions.
+func referenceOrder(a, b string) int {
+	split := func(text string) (*big.Rat, *big.Int) {
+		parts := decimal.FindStringSubmatch(text)
+		mantissa, _ := new(big.Rat).SetString(parts[1])
+		exponent, _ := new(big.Int).SetString(cmp.Or(parts[2], "0"), 10)
+		return mantissa, exponent
 	}
-	number, _, err := big.ParseFloat(text, 10, numberPrecision, big.ToNearestEven)
-	if err != nil {
-		return nil
+	x, xExponent := split(a)
+	y, yExponent := split(b)
+
+	// A greater difference of the exponents than there are digits changes no order.
+	shift := new(big.Int).Sub(xExponent, yExponent)
+	if limit := big.NewInt(int64(len(a) + len(b))); shift.CmpAbs(limit) > 0 {
+		shift.Mul(limit, big.NewInt(int64(shift.Sign())))
 	}
-	return number
+	factor, _ := new(big.Rat).SetString("1e" + shift.String())
+	return x.Mul(x, factor).Cmp(y)
 }

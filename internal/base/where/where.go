@@ -29,7 +29,7 @@ type comparison struct {
 	operator string
 	text     []byte
 	quoted   bool   // only a string can equal it
-	numeric  bool   // the text is a number without quotes
+	numeric  bool   // the text is a decimal number without quotes
 	number   number // if numeric
 }
 
