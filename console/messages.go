@@ -139,7 +139,8 @@ func (page *messagesPage) read(v *visit, r *records.Reading) {
 
 // unreadableNote says how many records the comparisons of JSON fields may have missed.
 func unreadableNote(count int64) string {
-	return fmt.Sprintf("The filter left out %s that could not be read as JSON.", textfmt.Count(int(count), "value"))
+	return fmt.Sprintf("The filter left out %s that could not be read as JSON or compared.",
+		textfmt.Count(int(count), "value"))
 }
 
 // positions writes an offset of each cursor, as in 0.120_1.98. It leaves out unknown ones.

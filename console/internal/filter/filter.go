@@ -69,7 +69,7 @@ func (f *Filter) Match(r *kgo.Record) bool {
 
 // MatchDecoded is Match, but each condition may also be met by the JSON of the key or value. decode returns that, or
 // nil, and is called only if the stored bytes do not meet a condition. unreadable says that the record has failed the
-// comparisons because its value is not JSON, neither as stored nor as decoded.
+// comparisons because its value could not be read or compared, neither as stored nor as decoded.
 func (f *Filter) MatchDecoded(r *kgo.Record, decode func(serde.Field) []byte) (matches, unreadable bool) {
 	if !f.matchKey(r.Key) && !f.matchDecodedKey(r.Key, decode(serde.Key)) {
 		return false, false

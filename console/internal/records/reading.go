@@ -66,7 +66,7 @@ type Reading struct {
 type Stats struct {
 	Records, Bytes int64 // that were looked at
 	Skipped, Left  int64 // offsets that cannot match, and those for the next pages
-	Unreadable     int64 // records that have failed the filter's comparisons because their value is not JSON
+	Unreadable     int64 // records that have failed the filter because their value could not be read or compared
 	Undecoded      error // why the filter has dropped a record that it could not decode
 }
 

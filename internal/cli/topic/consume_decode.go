@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"varve/internal/base/textfmt"
+	"varve/internal/base/where"
 	"varve/internal/cli/connect"
 	"varve/internal/cli/output"
 	"varve/internal/cli/topic/lazyregistry"
@@ -51,8 +52,9 @@ type recordDecoder struct {
 	decoder  *serde.Decoder
 	noted    map[serde.Field]bool
 
-	unreadable      int    // how many values --where could not read
+	unreadable      int    // how many values --where could not read or compare
 	firstUnreadable string // where the first of them is
+	hasOtherFormat  bool   // one of them is not JSON
 }
 
 func newRecordDecoder(c *ConsumeOptions, kafka *kgo.Client) *recordDecoder {
@@ -67,6 +69,7 @@ type verdict struct {
 	record     recordjson.Record // as it is printed
 	wanted     bool              // by --key and --where
 	unreadable bool              // by --where
+	isNoJSON   bool              // that is why
 	err        error             // ends the command
 
 	keyNote, valueNote error // why the field is not decoded, if a person should know
@@ -106,6 +109,7 @@ func (d *recordDecoder) examine(ctx context.Context, r *kgo.Record) (v verdict) 
 		text = r.Value
 	}
 	v.wanted, v.unreadable = d.where.Check(text)
+	v.isNoJSON = v.unreadable && !where.IsJSON(text)
 	if v.wanted {
 		d.place(r, serde.Key, key)
 		d.place(r, serde.Value, value)
@@ -125,6 +129,7 @@ func (d *recordDecoder) report(v *verdict) {
 		d.firstUnreadable = position(r)
 	}
 	d.unreadable++
+	d.hasOtherFormat = d.hasOtherFormat || v.isNoJSON
 }
 
 // note tells why a field is not decoded, only for the first key and the first value.
@@ -140,9 +145,9 @@ func (d *recordDecoder) warnOfUnreadable() {
 	if d.decoding.notes == nil {
 		return
 	}
-	fmt.Fprintf(d.decoding.notes, "warning: --where left out %s that could not be read as JSON, the first at %s",
-		textfmt.Count(d.unreadable, "value"), d.firstUnreadable)
-	if !d.noted[serde.Value] && !d.decoding.isOff() { // otherwise the cause is known
+	fmt.Fprintf(d.decoding.notes, "warning: --where left out %s that could not be read as JSON or compared, "+
+		"the first at %s", textfmt.Count(d.unreadable, "value"), d.firstUnreadable)
+	if d.hasOtherFormat && !d.noted[serde.Value] && !d.decoding.isOff() { // otherwise the cause is known
 		fmt.Fprintf(d.decoding.notes, ". Avro and Protobuf without a schema id need the topic setting %s, and the "+
 			"permission to read it", config.TableSubject)
 	}
