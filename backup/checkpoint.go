@@ -48,6 +48,8 @@ type Checkpoint struct {
 	// zero in the checkpoints of 86d9cafb.
 	Renewed time.Time `json:",omitzero"`
 	Tables  []Table   // those that others refer to come first
+	// Defaults is Config.Defaults of the broker that has written it. Releases up to 0.5.0 neither write nor read it.
+	Defaults map[string]string `json:",omitempty"`
 
 	// checked is the cursor of the self-check: the key up to which parts were read. Empty: none is under way.
 	checked string

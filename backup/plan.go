@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"maps"
 	"slices"
 	"time"
 )
@@ -108,7 +109,10 @@ var restless = []string{"broker_lease", "controller_lease", "log_dir"}
 
 // sameAs returns true if c has nothing to tell that last does not.
 func (c *Checkpoint) sameAs(last *Checkpoint) bool {
-	return c.follows(last) && slices.EqualFunc(c.Tables, last.Tables, func(a, b Table) bool {
+	if !c.follows(last) || !maps.Equal(c.Defaults, last.Defaults) {
+		return false
+	}
+	return slices.EqualFunc(c.Tables, last.Tables, func(a, b Table) bool {
 		// An older broker has left no Since, without which the table would be read as a whole each time.
 		return a.Name == b.Name && (a.Since == nil) == (b.Since == nil) &&
 			(slices.Contains(restless, a.Name) || a.hasRowsOf(&b))

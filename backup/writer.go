@@ -47,6 +47,9 @@ type Config struct {
 	Registerer prometheus.Registerer // may be nil
 	// Scratch holds a large checkpoint until the snapshot of Source has ended. nil: the snapshot waits for the uploads.
 	Scratch spill.Disk
+	// Defaults returns the settings that topics take from brokers, which Postgres lacks. None may be a secret. nil:
+	// checkpoints do not have them.
+	Defaults func() map[string]string
 }
 
 // A Writer writes checkpoints. Run does the work.
@@ -335,6 +338,9 @@ func (w *Writer) makeCheckpoint(ctx context.Context, last *Checkpoint, plan read
 	c := &Checkpoint{Format: formatVersion, Moment: moment, Renewed: moment.TakenAt}
 	if last != nil {
 		c.Renewed = last.Renewed
+	}
+	if w.cfg.Defaults != nil {
+		c.Defaults = w.cfg.Defaults()
 	}
 	for _, cut := range cutters {
 		if slices.Contains(incrementalTables, cut.table.Name) {

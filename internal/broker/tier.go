@@ -133,7 +133,8 @@ func (b *broker) wireTier(ctx context.Context, self metadata.BrokerID, node *mem
 		}
 		b.backups = backup.New(backup.Config{Bucket: bucket, Source: backupSource{b}, Scratch: b.disks.Scratch,
 			Interval: b.cfg.BackupInterval, OnDuty: onDuty, ProveOwnership: b.checkBeforeBackup, Now: b.clock.Now,
-			Logger: b.logOf(logging.Backup), Registerer: b.reg})
+			Logger: b.logOf(logging.Backup), Registerer: b.reg,
+			Defaults: func() map[string]string { return b.current().TopicDefaults() }})
 		b.driller = b.drills(bucket, onDuty)
 	}
 

@@ -43,8 +43,8 @@ var Kinds = []Kind{{
 	Keys: []string{"backup/{time}-{id}.json.zst", "backup-parts/{id}/{table}-{n}.zst",
 		"backup-offsets/{time}-{time}-{id}.json.zst", "backup-drill.json", "backup-commits.json.gz"},
 	Roles: Roles{
-		Backup:  step("copies Postgres as of one moment"),
-		Restore: step("fills Postgres from the newest whole backup"),
+		Backup:  step("copies Postgres as of one moment, with the controller's defaults of topic settings"),
+		Restore: step("fills Postgres from the newest whole backup; the defaults come from the new brokers"),
 		Erase:   none("it has no records; salted hashes of keys and inferred column names stay until it expires"),
 		Verify:  step("reads the newest backup, but neither older ones nor their offsets"),
 		Collect: step("thins out old backups")},
