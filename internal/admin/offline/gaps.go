@@ -3,10 +3,10 @@ package offline
 import (
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 
 	"varve/internal/base/wait"
+	"varve/internal/config"
 	"varve/metadata"
 )
 
@@ -14,32 +14,68 @@ import (
 const maxDoubts = 3
 
 // CheckTiered returns an error if the settings of a chosen topic keep its records from the bucket. Of one that had
-// other settings before, Doubts tells.
+// other settings before, Doubts tells. If the backup does not say, it notes that, or fails if there is nothing to read.
 func (s *Source) CheckTiered() error {
-	hasRecords := map[string]bool{}
-	for tp, l := range s.logs {
-		if t := s.image.Topics[tp.TopicID]; !s.isTiered(t) {
-			hasRecords[t.Name] = hasRecords[t.Name] || l.hasSegments
-		}
-	}
-	for _, name := range slices.Sorted(maps.Keys(hasRecords)) {
-		if !hasRecords[name] {
+	chosen := s.chosenTopics()
+	isEmpty := !slices.ContainsFunc(chosen, s.hasRecords)
+	for _, t := range chosen {
+		isTiered := s.settings.isTiered(t)
+		switch {
+		case !isTiered && !s.hasRecords(t):
 			return fmt.Errorf("the settings of topic %s keep its records from the bucket: read it through brokers",
-				name)
+				t.Name)
+		case !isTiered:
+			s.noteDoubt(fmt.Errorf("topic %s is not uploaded any more: only brokers have its later records", t.Name))
+		case isEmpty && s.isTieringUnknown(t):
+			return fmt.Errorf("the bucket has no records in these partitions of topic %s, and the backup does not say "+
+				"if they are empty or %s=false has kept them out: read it through brokers", t.Name,
+				config.TierCompactedSetting)
+		default:
+			s.noteUntiered(t)
 		}
-		s.noteDoubt(fmt.Errorf("topic %s is not uploaded any more: only brokers have its later records", name))
 	}
 	return nil
 }
 
-func (s *Source) isTiered(t *metadata.Topic) bool {
-	settings := s.settings.Topic(t.Configs)
-	return settings.InBucket() && !settings.RemoteCopyDisabled && !t.IsInternal()
+// chosenTopics returns those with a chosen partition, by name.
+func (s *Source) chosenTopics() (chosen []*metadata.Topic) {
+	for _, tp := range inOrder(s.image, s.logs) {
+		chosen = append(chosen, s.image.Topics[tp.TopicID])
+	}
+	return slices.Compact(chosen)
+}
+
+// hasRecords reports whether the bucket has some in the chosen partitions of t.
+func (s *Source) hasRecords(t *metadata.Topic) bool {
+	return slices.ContainsFunc(t.Partitions, func(p *metadata.Partition) bool {
+		l := s.logs[p.TopicPartition]
+		return l != nil && l.hasSegments
+	})
+}
+
+// isTieringUnknown reports whether a default that the backup lacks decides if t is uploaded.
+func (s *Source) isTieringUnknown(t *metadata.Topic) bool {
+	return s.settings.isTiered(t) && !s.warily.isTiered(t)
+}
+
+// noteUntiered says if the brokers may have more of t than the bucket gets.
+func (s *Source) noteUntiered(t *metadata.Topic) {
+	switch {
+	case !s.settings.isTiered(t):
+		s.cfg.Note(fmt.Sprintf("topic %s is not uploaded: only brokers know its offsets", t.Name))
+	case s.isTieringUnknown(t):
+		s.cfg.Note(fmt.Sprintf("if topic %s is compacted and the brokers' files have %s=false, only they have its "+
+			"later records", t.Name, config.TierCompactedSetting))
+	}
 }
 
 // Gaps returns an error that names the offsets which the bucket is known to lack in the chosen partitions, or nil.
-// It looks twice, because the objects of a running cluster arrive in any order.
+// It looks twice, because the objects of a running cluster arrive in any order. It notes the topics that are not
+// uploaded.
 func (s *Source) Gaps() error {
+	for _, t := range s.chosenTopics() {
+		s.noteUntiered(t)
+	}
 	return s.lookTwice(func(current *state) []error { return append(s.gapsIn(current), s.doubtsIn(current)...) })
 }
 

@@ -44,7 +44,7 @@ func (s *Source) listOffset(topic string, p kmsg.ListOffsetsRequestTopicPartitio
 	protocol.SetSizes(&out.UnknownTags, kafkaops.Unknown, l.bytes)
 
 	switch {
-	case !l.hasSegments && !s.isTiered(s.image.Topics[tp.TopicID]): // only brokers know
+	case !l.hasSegments && !s.settings.isTiered(s.image.Topics[tp.TopicID]): // only brokers know
 	case p.Timestamp == kafkaops.Earliest:
 		out.Offset = l.start
 	case p.Timestamp == kafkaops.Latest:

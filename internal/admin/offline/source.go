@@ -17,7 +17,6 @@ import (
 	"varve/internal/base/textfmt"
 	"varve/internal/base/wait"
 	"varve/internal/bucket/objstore"
-	"varve/internal/config"
 	"varve/internal/registry/changelog/logstore"
 	"varve/metadata"
 )
@@ -43,7 +42,8 @@ type Config struct {
 type Source struct {
 	cfg      Config
 	image    *metadata.Image
-	settings *config.Broker                   // as far as the bucket tells them
+	settings resolver                         // as far as the bucket tells them
+	warily   resolver                         // with leastTiered for the rest
 	logs     map[metadata.TopicPartition]*log // as they were at first
 	doubts   []string                         // of the first state
 
@@ -83,7 +83,10 @@ func Open(ctx context.Context, cfg Config) (*Source, error) {
 		published: v.PublishedSchema}
 	s.ctx, s.cancel = context.WithCancel(ctx)
 	s.mu.attempts = map[metadata.TopicPartition]*attempt{}
-	if s.settings, err = knownSettings(v.Image); err != nil {
+	if s.settings, err = newResolver(v, nil); err == nil {
+		s.warily, err = newResolver(v, leastTiered)
+	}
+	if err != nil {
 		s.Close()
 		return nil, err
 	}
@@ -93,6 +96,10 @@ func Open(ctx context.Context, cfg Config) (*Source, error) {
 		age += ", with tail objects up to " + withAge(v.ShippedAt)
 	}
 	cfg.Note(age)
+	if v.Defaults == nil && len(s.logs) > 0 {
+		cfg.Note("the backup is of version 0.5.0 or earlier, and lacks the brokers' defaults: a cleanup.policy, a " +
+			"retention or another setting that a topic takes from their files is unknown")
+	}
 	for _, half := range v.Halves {
 		if l := s.logs[half.TopicPartition]; l != nil && half.EndOffset > l.end {
 			cfg.Note(fmt.Sprintf("%s ends at offset %d: the upload of offsets %s is under way, or has lost an object",

@@ -58,6 +58,9 @@ type View struct {
 	// Recovery says which committed transactions the bucket has only a part of.
 	Recovery *commits.Recovery
 
+	// Defaults is that of the backup.Checkpoint. Those of releases up to 0.5.0 have none.
+	Defaults map[string]string
+
 	BackupAt  time.Time
 	ShippedAt time.Time // of the newest tail object; zero: there is none
 	// DamagedBackup is why the newest backup was not used; nil: it was.
@@ -111,7 +114,8 @@ func (o ViewOptions) read(ctx context.Context, c *backup.Checkpoint) (*View, err
 		return nil, err
 	}
 	b := viewBuilder{ViewOptions: o, restore: restore, checkpoint: c,
-		view: &View{Store: store, Bucket: overlay.New(o.Bucket, o.ScratchDir), BackupAt: c.TakenAt}}
+		view: &View{Store: store, Bucket: overlay.New(o.Bucket, o.ScratchDir), BackupAt: c.TakenAt,
+			Defaults: c.Defaults}}
 	steps := []func(context.Context) error{b.readTails, b.reconcile, b.replay, b.followRemovals, b.finish}
 	for _, step := range steps {
 		if err := step(ctx); err != nil {
