@@ -64,6 +64,9 @@ since 1970, or a length of time before now (-1h). T2 may also be end, or a lengt
 an end stops there. Times select records by their timestamps, also where those are out of order. For a --group, a time
 only says where it begins if it has no offsets.
 
+In a compacted topic, a range that ends with end goes on with newer records where compaction has removed older ones. The
+exit code is 1 if it has missed a deletion.
+
 Times, and --key in a topic with varve.tier.key.filters, skip the segments in the bucket that have no match. That needs
 a broker's HTTP port. Without it, the same records take longer.
 
@@ -246,6 +249,16 @@ func (c *ConsumeOptions) Run(ctx context.Context, names []string) error {
 	}
 	r.progress = output.NewProgress(c.Counts, c.Counts != nil, c.recordsIn(parts), "records")
 	defer r.progress.Clear()
+	if c.Wanted.IsState() {
+		return r.readState(ctx, parts, options)
+	}
+	return r.read(ctx, names, parts, options)
+}
+
+// read prints parts, or what the group gets of the topics of these names.
+func (r *Consumer) read(ctx context.Context, names []string, parts []kafkaops.PartitionRange,
+	options []kgo.Opt) (err error) {
+	c := r.ConsumeOptions
 	if c.key != nil {
 		r.skipper = c.newSkipper()
 		all := make([]*kafkaops.PartitionRange, len(parts))

@@ -24,7 +24,7 @@ const (
 	exitAbsent  = 4
 )
 
-// refetchPause is how long --last waits after a fetch has failed.
+// refetchPause is how long a leaderLog waits after a fetch has failed.
 const refetchPause = 250 * time.Millisecond
 
 func (c *ConsumeOptions) checkLastFlags(cmd *cobra.Command) error {
@@ -65,7 +65,8 @@ func (c *ConsumeOptions) runLast(ctx context.Context, topic string) error {
 	for _, p := range parts {
 		spans = append(spans, p.Written())
 	}
-	search := kafkaops.LastSearch{Log: &leaderLog{client: client}, Skipper: c.newSkipper(), Matches: matches}
+	search := kafkaops.LastSearch{Log: &leaderLog{client: client, committed: true}, Skipper: c.newSkipper(),
+		Matches: matches}
 	found, err := search.Find(ctx, spans)
 	if err != nil {
 		return err
@@ -91,23 +92,25 @@ func (c *ConsumeOptions) runLast(ctx context.Context, topic string) error {
 	return errors.Join(c.Printed.print(decoded), c.Printed.flush())
 }
 
-// A leaderLog is a kafkaops.CommittedLog that follows the leaders of one topic.
+// A leaderLog is a kafkaops.Log that follows the leaders of one topic.
 type leaderLog struct {
-	client  *kgo.Client
-	leaders map[int32]int32 // by partition; nil: they have to be looked up
+	client    *kgo.Client
+	committed bool
+	leaders   map[int32]int32 // by partition; nil: they have to be looked up
 }
 
-// Range implements kafkaops.CommittedLog.
+// Range implements kafkaops.Log.
 func (l *leaderLog) Range(ctx context.Context, p kafkaops.PartitionInfo) kafkaops.LogRange {
 	ctx, cancel := context.WithTimeout(ctx, connect.RequestTimeout)
 	defer cancel()
 	if err := l.findLeader(ctx, &p); err != nil {
 		return kafkaops.LogRange{Err: err}
 	}
-	return kafkaops.LogRanges(ctx, kafkaops.Retrying(l.client), []kafkaops.PartitionInfo{p}, true)[p.PartitionName]
+	logs := kafkaops.LogRanges(ctx, kafkaops.Retrying(l.client), []kafkaops.PartitionInfo{p}, l.committed)
+	return logs[p.PartitionName]
 }
 
-// Fetch implements kafkaops.CommittedLog. It tries again for the time of a request.
+// Fetch implements kafkaops.Log. It tries again for the time of a request.
 func (l *leaderLog) Fetch(ctx context.Context, p kafkaops.PartitionInfo, offset int64) (kafkaops.Fetched, error) {
 	ctx, cancel := context.WithTimeout(ctx, connect.RequestTimeout)
 	defer cancel()
@@ -130,7 +133,7 @@ func (l *leaderLog) fetchOnce(ctx context.Context, p kafkaops.PartitionInfo, off
 		return kafkaops.Fetched{}, err
 	}
 	return kafkaops.Fetch(ctx, l.client.Broker(int(p.Leader)), p,
-		kafkaops.FetchOptions{Offset: offset, MaxBytes: maxFetchBytes, Committed: true})
+		kafkaops.FetchOptions{Offset: offset, MaxBytes: maxFetchBytes, Committed: l.committed})
 }
 
 func (l *leaderLog) findLeader(ctx context.Context, p *kafkaops.PartitionInfo) error {

@@ -37,6 +37,10 @@ type Consumer struct {
 
 	skipper                *kafkaops.Skipper // nil: nothing is skipped, as in a group
 	toldNoIndex, toldOlder bool
+
+	// watched has the partitions whose state is being read; nil: the range stands for no state.
+	watched      map[kafkaops.PartitionName]*watchedPart
+	isCatchingUp bool
 }
 
 // Begin notes the ranges that have records, and returns where the client begins in each.
@@ -192,7 +196,7 @@ func (r *Consumer) printAll(ctx context.Context, records []*kgo.Record) error {
 	render := func(ctx context.Context, record *kgo.Record) (*rendered, int) {
 		if isRanged {
 			p, isRead := ranges[partitionOf(record)]
-			if !isRead || isOutside(record, &p) {
+			if !isRead || isOutside(record, &p) || record.Attrs.IsControl() {
 				return nil, 0
 			}
 		}
@@ -202,7 +206,12 @@ func (r *Consumer) printAll(ctx context.Context, records []*kgo.Record) error {
 		return r.render(ctx, record)
 	}
 	size := func(record *kgo.Record) int { return len(record.Key) + len(record.Value) }
+	keys := r.storedKeys(records)
 	for record, result := range parallel.Map(ctx, records, size, render) {
+		if keys != nil {
+			r.watch(record, keys[0], result != nil && result.wanted)
+			keys = keys[1:]
+		}
 		if err := r.printInRange(record, result); err != nil || r.isDone() {
 			return err
 		}
@@ -270,7 +279,7 @@ func (r *Consumer) printInRange(record *kgo.Record, result *rendered) error {
 
 // printIfWanted prints and counts a record, unless its time, --key or --where leaves it out.
 func (r *Consumer) printIfWanted(record *kgo.Record, result *rendered) error {
-	if r.dropsByTime(record) || result == nil {
+	if record.Attrs.IsControl() || r.dropsByTime(record) || result == nil {
 		return nil
 	}
 	r.decoder.report(&result.verdict)

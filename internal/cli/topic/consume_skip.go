@@ -25,6 +25,9 @@ func (c *ConsumeOptions) newSkipper() *kafkaops.Skipper {
 // skip raises the From of parts past offsets without a match, and returns those that have moved. It stops at the end
 // that a partition had when the command began, which with --read-committed is below all open transactions.
 func (r *Consumer) skip(ctx context.Context, parts []*kafkaops.PartitionRange) (moved []*kafkaops.PartitionRange) {
+	if r.isCatchingUp { // each skip would call for another round
+		return nil
+	}
 	var spans []kafkaops.Span
 	for _, p := range parts {
 		spans = append(spans, p.Written())
@@ -38,6 +41,7 @@ func (r *Consumer) skip(ctx context.Context, parts []*kafkaops.PartitionRange) (
 	}
 	for i, p := range parts {
 		if spans[i].First > p.From {
+			r.watchSkip(p, spans[i].First)
 			p.From = spans[i].First
 			moved = append(moved, p)
 		}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"slices"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -32,6 +33,13 @@ type Fetched struct {
 	Next    int64         // the offset behind all that the response had
 	Bytes   int64         // read, or decompressed if that is more
 	HasGaps bool          // compaction or a loss has left offsets without their records
+}
+
+// Below returns f without the records from end on.
+func (f Fetched) Below(end int64) Fetched {
+	f.Records = slices.DeleteFunc(f.Records, func(r *kgo.Record) bool { return r.Offset >= end })
+	f.Next = min(f.Next, end)
+	return f
 }
 
 // Fetch sends one request to the leader of a partition. Without an error, Next is above the offset.
@@ -70,7 +78,8 @@ func Fetch(ctx context.Context, leader kmsg.Requestor, p PartitionInfo, o FetchO
 // hasGaps reports whether batches lack records from offset next on.
 func hasGaps(batches []byte, next int64) bool {
 	for b, rest, err := record.Split(batches); err == nil; b, rest, err = record.Split(rest) {
-		if b.BaseOffset() > next || b.Compacted() {
+		isFiller := b.Control() && b.ProducerID() < 0 // a broker may send it in place of empty batches
+		if b.BaseOffset() > next || b.Compacted() || isFiller {
 			return true
 		}
 		next = b.LastOffset() + 1

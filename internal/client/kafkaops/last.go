@@ -2,29 +2,17 @@ package kafkaops
 
 import (
 	"context"
-	"errors"
 	"slices"
 
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-const (
-	// firstStep is how many offsets a LastSearch reads at first. Each further step is twice as long.
-	firstStep = 256
-	// maxCatchUps is how often it reads the records that have come meanwhile.
-	maxCatchUps = 20
-)
-
-// A CommittedLog reads the committed records of partitions.
-type CommittedLog interface {
-	Range(ctx context.Context, p PartitionInfo) LogRange
-	Fetch(ctx context.Context, p PartitionInfo, offset int64) (Fetched, error)
-}
+// firstStep is how many offsets a LastSearch reads at first. Each further step is twice as long.
+const firstStep = 256
 
 // A LastSearch finds the last record of a key, from the end of a log backwards. It is not safe for concurrent use.
 type LastSearch struct {
-	Log     CommittedLog
+	Log     Log      // of committed records
 	Skipper *Skipper // may be nil
 	Matches func(*kgo.Record) (bool, error)
 }
@@ -71,54 +59,39 @@ func (s LastSearch) searchBack(ctx context.Context, span Span) (*kgo.Record, err
 	return nil, nil
 }
 
-// catchUp returns the last match behind searched, or else found. Compaction may have removed the right record during
-// the search, in favour of a newer one, and that one in turn. So only a match ends this, or a read without a gap.
+// catchUp returns the last match behind searched, or else found. A match there was the last one at some moment of the
+// search, so it ends this early.
 func (s LastSearch) catchUp(ctx context.Context, searched Span, found *kgo.Record) (*kgo.Record, error) {
-	for range maxCatchUps {
-		log := s.Log.Range(ctx, searched.PartitionInfo)
-		if log.Err != nil {
-			return nil, log.Err
+	c := CatchUp{Log: s.Log, Partition: searched.PartitionInfo, HasGaps: true} // the index may have skipped some
+	for {
+		span, err := c.Next(ctx, searched.End)
+		if err != nil || span.First == span.End {
+			return found, err
 		}
-		searched.First, searched.End = searched.End, max(searched.End, log.End)
 
-		last, hasGaps, err := s.read(ctx, searched)
+		last, hasGaps, err := s.read(ctx, span)
 		if last != nil || err != nil {
 			return last, err
 		}
-		if !hasGaps {
-			return found, nil
-		}
+		c.HasGaps = hasGaps
+		searched = span
 	}
-	return nil, errors.New("its new records are removed faster than they are read")
 }
 
 // read returns the last match in span, and whether some of its offsets may have lost their records.
 func (s LastSearch) read(ctx context.Context, span Span) (last *kgo.Record, hasGaps bool, err error) {
-	for at := span.First; at < span.End; {
-		got, err := s.Log.Fetch(ctx, span.PartitionInfo, at)
-		if errors.Is(err, kerr.OffsetOutOfRange) {
-			if log := s.Log.Range(ctx, span.PartitionInfo); log.Err == nil && log.Start > at {
-				got, err = Fetched{Next: log.Start, HasGaps: true}, nil
-			}
-		}
-		if err != nil {
-			return nil, false, err
-		}
-
+	err = ScanSpan(ctx, s.Log, span, func(got Fetched) (bool, error) {
+		hasGaps = hasGaps || got.HasGaps
 		for _, r := range got.Records {
-			if r.Offset >= span.End {
-				break
-			}
 			matches, err := s.Matches(r)
 			if err != nil {
-				return nil, false, err
+				return false, err
 			}
 			if matches {
 				last = r
 			}
 		}
-		hasGaps = hasGaps || got.HasGaps
-		at = got.Next
-	}
-	return last, hasGaps, nil
+		return true, nil
+	})
+	return last, hasGaps, err
 }

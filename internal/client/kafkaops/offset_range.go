@@ -33,6 +33,12 @@ type OffsetRange struct{ From, To Bound }
 // follow newer ones, up to the end of the partition.
 func (r OffsetRange) Times() TimeRange { return TimeRange{r.From.Time, r.To.Time} }
 
+// IsState reports whether the range stands for the state of a compacted topic, or its changes since some point: it
+// reaches the end, and does not count records from there.
+func (r OffsetRange) IsState() bool {
+	return r.To.Anchor == AtEnd && r.To.N == 0 && r.From.Anchor != AtEnd
+}
+
 // errOffset says what ParseRange takes.
 var errOffset = errors.New("take start, end, :end, +N, -N, N, N:M, @TIME or @TIME:TIME, where a time is " +
 	"2026-12-24, 2026-12-24T18:00:00Z, milliseconds since 1970, or -1h")

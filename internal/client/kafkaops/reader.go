@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -86,8 +85,8 @@ func (r *Reader) Scan(ctx context.Context, within LogRange, committed bool,
 		if err != nil {
 			return err
 		}
-		records := slices.DeleteFunc(f.Records, func(r *kgo.Record) bool { return r.Offset >= within.End })
-		if more, err := visit(records, min(f.Next, within.End)-offset); err != nil || !more {
+		f = f.Below(within.End)
+		if more, err := visit(f.Records, f.Next-offset); err != nil || !more {
 			return err
 		}
 		offset = f.Next

@@ -3,6 +3,7 @@ package topiccopy
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -55,60 +56,90 @@ func Export(ctx context.Context, o Options, to Exporter) ([]Partition, error) {
 
 	results := make([]Partition, len(chosen))
 	for i, partition := range chosen {
-		results[i].Partition = partition
-		if err := exportPartition(ctx, from.partitions[partition], starts, to, &results[i]); err != nil {
+		e := &export{from: from.partitions[partition], to: to, result: Partition{Partition: partition}}
+		if err := e.run(ctx, starts, o.snapshotConfig(from, partition)); err != nil {
 			return nil, err
 		}
+		results[i] = e.result
 	}
 	return results, nil
 }
 
-func exportPartition(ctx context.Context, from reader, starts StartOffsets, to Exporter, result *Partition) error {
-	all, allErr := from.LogRange(ctx, false)
-	stable, stableErr := from.LogRange(ctx, true)
+// An export writes one partition.
+type export struct {
+	from     reader
+	to       Exporter
+	snapshot *kafkaops.Snapshot
+
+	next    int64
+	removed int64 // offsets that the source has lost before they were read
+	result  Partition
+}
+
+func (e *export) run(ctx context.Context, starts StartOffsets, cfg kafkaops.SnapshotConfig) error {
+	all, allErr := e.from.LogRange(ctx, false)
+	stable, stableErr := e.from.LogRange(ctx, true)
 	if err := cmp.Or(allErr, stableErr); err != nil {
 		return err
 	}
-	next, isGiven := starts[result.Partition]
-	if !isGiven {
-		next = all.Start
+	e.next = all.Start
+	if start, isGiven := starts[e.result.Partition]; isGiven {
+		e.next = start
+		cfg.Resumes = resumptionAt(ctx, cfg, stable, start)
 	}
-	if err := checkStart(result.Partition, next, all); err != nil {
+	if cfg.Resumes != nil {
+		cfg.Remedy = "export the whole topic, without --start-offsets"
+	}
+	if err := checkStart(e.result.Partition, e.next, all); err != nil {
 		return err
 	}
 
-	var removed int64
-	for next < stable.End {
-		f, err := from.Fetch(ctx, next, true)
+	e.snapshot = kafkaops.NewSnapshot(cfg)
+	var doubt error
+	for end := stable.End; e.next < end && doubt == nil; {
+		if err := e.writeUpTo(ctx, end); err != nil {
+			return err
+		}
+		end, doubt = e.snapshot.Extend(ctx, end)
+	}
+
+	e.result.NextOffset = kafkaops.OrNil(e.next)
+	switch {
+	case doubt != nil && !errors.Is(doubt, kafkaops.ErrUncheckedDeletions): // no import may take the file for whole
+		return fmt.Errorf("partition %d: %w", e.result.Partition, doubt)
+	case e.removed > 0:
+		e.result.Error = fmt.Sprintf("%d offsets left the source before they were copied", e.removed)
+	case doubt != nil:
+		e.result.Error = doubt.Error()
+	case e.next < all.End:
+		e.result.Error = fmt.Sprintf("offsets %d to %d wait for an open transaction, and are not in the file", e.next,
+			all.End-1)
+	}
+	return nil
+}
+
+func (e *export) writeUpTo(ctx context.Context, end int64) error {
+	for e.next < end {
+		f, err := e.from.Fetch(ctx, e.next, true)
 		if err != nil {
 			return err
 		}
+		f = f.Below(end)
 		if f.Bytes == 0 {
-			removed += min(f.Next, stable.End) - next
+			e.removed += f.Next - e.next
 		}
+		e.snapshot.Take(f)
 
 		for _, r := range f.Records {
-			if r.Offset >= stable.End {
-				break
-			}
 			if err := checkTimestamp(r); err != nil {
-				return fmt.Errorf("partition %d: %w", result.Partition, err)
+				return fmt.Errorf("partition %d: %w", e.result.Partition, err)
 			}
-			if err := to.Write(r); err != nil {
+			if err := e.to.Write(r); err != nil {
 				return err
 			}
-			result.Copied++
+			e.result.Copied++
 		}
-		next = min(f.Next, stable.End)
-	}
-
-	result.NextOffset = kafkaops.OrNil(next)
-	switch {
-	case removed > 0:
-		result.Error = fmt.Sprintf("%d offsets left the source before they were copied", removed)
-	case next < all.End:
-		result.Error = fmt.Sprintf("offsets %d to %d wait for an open transaction, and are not in the file", next,
-			all.End-1)
+		e.next = f.Next
 	}
 	return nil
 }

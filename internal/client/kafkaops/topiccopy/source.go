@@ -18,6 +18,7 @@ import (
 type source struct {
 	origin     Origin
 	partitions []reader
+	compaction kafkaops.Compaction // zero for a file
 }
 
 // choose returns the wanted partitions in order, or all if none is named.
@@ -64,10 +65,47 @@ func (t Topic) open(ctx context.Context) (source, error) {
 	}
 
 	s := source{origin: Origin{Cluster: cluster, Topic: t.Name, TopicID: [16]byte(topics[t.Name].ID)}}
+	s.compaction = t.compaction(ctx)
 	for _, p := range kafkaops.Partitions(topics) {
 		s.partitions = append(s.partitions, topicReader{&kafkaops.Reader{Client: t.Client, PartitionInfo: p}})
 	}
 	return s, nil
+}
+
+func (t Topic) compaction(ctx context.Context) kafkaops.Compaction {
+	return kafkaops.DescribeCompaction(ctx, t.Client, t.Name)[t.Name]
+}
+
+// snapshotConfig returns what all reads of a partition of s have in common.
+func (o Options) snapshotConfig(s source, partition int32) kafkaops.SnapshotConfig {
+	return kafkaops.SnapshotConfig{Log: committedLog{s.partitions[partition]}, Compaction: s.compaction,
+		Describe: o.Source.compaction, MaxKeys: kafkaops.MaxSnapshotKeys}
+}
+
+// resumptionAt returns what can be told of the records that a user has from below a start offset, or nil if there
+// can be none, or the source is not known to compact.
+func resumptionAt(ctx context.Context, cfg kafkaops.SnapshotConfig, stable kafkaops.LogRange,
+	start int64) *kafkaops.Resumption {
+	if start == 0 || !cfg.Compaction.IsKnown() {
+		return nil
+	}
+	before := kafkaops.Span{First: stable.Start, End: min(start, stable.End)}
+	return new(kafkaops.ResumptionAt(ctx, cfg.Log, before, cfg.Compaction))
+}
+
+// A committedLog is a kafkaops.Log with one partition.
+type committedLog struct{ from reader }
+
+// Range implements kafkaops.Log.
+func (l committedLog) Range(ctx context.Context, _ kafkaops.PartitionInfo) kafkaops.LogRange {
+	log, err := l.from.LogRange(ctx, true)
+	log.Err = err
+	return log
+}
+
+// Fetch implements kafkaops.Log.
+func (l committedLog) Fetch(ctx context.Context, _ kafkaops.PartitionInfo, offset int64) (kafkaops.Fetched, error) {
+	return l.from.Fetch(ctx, offset, true)
 }
 
 func (t Topic) clusterID(ctx context.Context) (string, error) {
