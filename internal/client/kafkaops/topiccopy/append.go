@@ -14,7 +14,7 @@ import (
 // A target with other producers has its copies at unknown offsets. They are found by content and timestamp, which needs
 // no checkpoint, and also finds records that have come to the source from the target.
 
-// windowRecords is how many records of the source are looked for at a time. Each takes about 60 bytes.
+// windowRecords is how many records of the source are looked for at a time. Each takes about 70 bytes.
 const windowRecords = 500_000
 
 // A digest stands for the timestamp, key, value and headers of a record.
@@ -25,6 +25,7 @@ type tally struct {
 	earlier int32 // in the source, before the window
 	wanted  int32 // in the window
 	found   int32 // in the target
+	last    int64 // the offset of the last one in the window
 }
 
 // A window is a part of the source.
@@ -38,6 +39,14 @@ type window struct {
 	// unless the target is compacted, where an appended older value would replace the newer one.
 	overwritten map[digest]int64
 	superseded  int64 // records that were left out for that
+
+	// copiedTo has the offset of each key's last record that is found. It is nil unless the target is compacted, and
+	// so may have removed the copies of the earlier ones. Those must not be written behind it.
+	copiedTo map[digest]int64
+	// rewritten are the keys that earlier windows have written to such a target, without knowing of their later
+	// records. Those have to be written again.
+	rewritten map[digest]bool
+	isLast    bool
 }
 
 func (c *copier) appendUpTo(ctx context.Context, end int64) error {
@@ -89,21 +98,25 @@ func (c *copier) compare(ctx context.Context, end int64) (*window, error) {
 }
 
 func (c *copier) readWindow(ctx context.Context, end int64) (*window, error) {
-	w := &window{end: end, oldest: math.MaxInt64, newest: math.MinInt64, tallies: map[digest]tally{}}
+	w := &window{end: end, oldest: math.MaxInt64, newest: math.MinInt64, tallies: map[digest]tally{}, isLast: true}
 	if c.keepsNewer {
 		w.overwritten = map[digest]int64{}
+	}
+	if c.isTargetCompacted {
+		w.copiedTo, w.rewritten = map[digest]int64{}, c.rewritten
 	}
 
 	source := cursor{from: c.from, end: end, committed: true}
 	return w, source.each(ctx, c.next, func(r *kgo.Record) (bool, error) {
 		if w.unfound == windowRecords {
-			w.end = r.Offset
+			w.end, w.isLast = r.Offset, false
 			return false, nil
 		}
 
 		id := digestOf(r)
 		t := w.tallies[id]
 		t.wanted++
+		t.last = r.Offset
 		w.tallies[id] = t
 		w.unfound++
 
@@ -165,6 +178,10 @@ func (c *copier) countFound(ctx context.Context, w *window, floor int64) error {
 		t.found++
 		w.tallies[id] = t
 		w.unfound--
+		if w.copiedTo != nil {
+			key := keyOf(r)
+			w.copiedTo[key] = max(w.copiedTo[key], t.last)
+		}
 		return w.unfound > 0, nil
 	}
 
@@ -205,20 +222,34 @@ func keyOf(r *kgo.Record) digest {
 
 // skipFound is the filter for the window's records.
 func (w *window) skipFound(_ context.Context, records []*kgo.Record) ([]*kgo.Record, error) {
-	return slices.DeleteFunc(records, func(r *kgo.Record) bool {
-		id, t, _ := w.find(r)
-		if t.found > t.earlier {
-			t.found--
-			w.tallies[id] = t
-			return true
-		}
+	return slices.DeleteFunc(records, w.skips), nil
+}
 
-		if w.overwritten != nil && w.overwritten[keyOf(r)] > r.Timestamp.UnixMilli() {
-			w.superseded++
-			return true
-		}
-		return false
-	}), nil
+func (w *window) skips(r *kgo.Record) bool {
+	id, t, _ := w.find(r)
+	isFound := t.found > t.earlier
+	if isFound {
+		t.found--
+		w.tallies[id] = t
+	}
+	if w.copiedTo == nil {
+		return isFound
+	}
+
+	key := keyOf(r)
+	switch {
+	case isFound && !w.rewritten[key]:
+		return true
+	case w.overwritten != nil && w.overwritten[key] > r.Timestamp.UnixMilli():
+		w.superseded++
+		return true
+	case r.Offset < w.copiedTo[key]:
+		return true
+	}
+	if !w.isLast {
+		w.rewritten[key] = true
+	}
+	return false
 }
 
 // checkOnlyRun returns an error if a record, whose copy has got the offset base, was also written by somebody else.

@@ -23,6 +23,8 @@ const (
 	groupPrefix = "varve-copy-"
 	// rangeFormat is the metadata in a CheckpointGroup.
 	rangeFormat = "first=%d next=%d shared=%d"
+	// compactedSeparator comes between the metadata of either group and the fields of a compacted source.
+	compactedSeparator = " start="
 
 	coordinatorTimeout = 30 * time.Second
 	coordinatorPause   = 100 * time.Millisecond
@@ -79,6 +81,11 @@ type checkpoint struct {
 	Range
 	at     int64 // in the target: copies of later records lie here or beyond
 	shared int64 // below it, the target may have the source's records from before the copy
+
+	// These are stored only if the source is compacted.
+	isCompacted bool
+	logStart    int64 // of the source, when the copy began
+	resumption  kafkaops.Resumption
 }
 
 func parseRange(text string) (c checkpoint, ok bool) {
@@ -129,8 +136,11 @@ func (s *checkpoints) load(ctx context.Context) error {
 
 	s.last = map[int32]checkpoint{}
 	for partition, offset := range offsets[s.target.Name] {
-		if c, ok := s.parse(offset.Metadata); ok {
-			c.at = offset.At
+		text, compacted, _ := strings.Cut(offset.Metadata, compactedSeparator)
+		if c, ok := s.parse(text); ok {
+			start, resumption, _ := strings.Cut(compacted, " ")
+			c.logStart, _ = strconv.ParseInt(start, 10, 64) // 0 if there is none
+			c.at, c.resumption = offset.At, kafkaops.ParseResumption(resumption)
 			s.last[partition] = c
 		}
 	}
@@ -161,6 +171,9 @@ func (s *checkpoints) save(ctx context.Context, partition int32, c checkpoint) e
 	text := fmt.Sprintf("%s:%d", s.origin.TopicID, c.Next)
 	if s.hasRanges {
 		text = fmt.Sprintf(rangeFormat, c.First, c.Next, c.shared)
+	}
+	if c.isCompacted {
+		text += fmt.Sprintf("%s%d %s", compactedSeparator, c.logStart, c.resumption)
 	}
 
 	var offsets kadm.Offsets

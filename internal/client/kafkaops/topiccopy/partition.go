@@ -22,13 +22,18 @@ const checkpointInterval = 5 * time.Second
 // A copier copies one partition.
 type copier struct {
 	Options
-	partition   int32
-	from        reader
-	to          topicReader
-	checkpoints *checkpoints
-	keepsNewer  bool // the target is compacted, and has had other producers since a start offset
+	partition         int32
+	from              reader
+	to                topicReader
+	checkpoints       *checkpoints
+	source            kafkaops.SnapshotConfig
+	isTargetCompacted bool
+	keepsNewer        bool // the target is compacted, and has had other producers since a start offset
 
-	began      checkpoint       // of this run
+	began      checkpoint // of this run
+	resumes    bool       // began is that of an earlier run
+	snapshot   *kafkaops.Snapshot
+	rewritten  map[digest]bool  // see window
 	next       int64            // in the source: all below is copied
 	at         int64            // in the target: where that record belongs
 	end        int64            // of the target before this run
@@ -86,13 +91,20 @@ func (c *copier) run(ctx context.Context) error {
 		return err
 	}
 
-	c.began = c.beginning(source, target)
+	c.began, c.resumes = c.beginning(source, target)
 	c.next, c.at, c.end = c.began.Next, c.began.at, target.End
 	if c.next > all.End || c.at > c.end {
 		return errors.New("a topic ends before the last checkpoint, so it has lost records: copy into a new topic")
 	}
 	if c.Append {
 		c.at = c.end
+	}
+
+	c.beginSnapshot(ctx, source)
+	if c.at < c.end && (c.isTargetCompacted || c.source.Compaction.IsKnown()) {
+		if err := c.findPlace(ctx, source.End); err != nil {
+			return err
+		}
 	}
 
 	firstCopy := c.at
@@ -119,41 +131,51 @@ func (c *copier) run(ctx context.Context) error {
 }
 
 // beginning finds where to begin in both topics.
-func (c *copier) beginning(source, target kafkaops.LogRange) checkpoint {
+func (c *copier) beginning(source, target kafkaops.LogRange) (_ checkpoint, resumes bool) {
 	last, resumes := c.lastCheckpoint(source)
 	importsAgain := c.File != nil && last.at <= target.Start // the target has removed all that it got
 	if resumes && !importsAgain {
-		return last
+		return last, true
 	}
 
 	start, isGiven := c.StartOffsets[c.partition]
 	if !isGiven {
 		start = source.Start
 	}
-	fresh := checkpoint{Range: Range{First: start, Next: start}, at: target.Start, shared: min(start, target.End)}
+	fresh := checkpoint{Range: Range{First: start, Next: start}, at: target.Start, shared: min(start, target.End),
+		logStart: source.Start}
 	if c.Append {
 		fresh.at = target.End
 	}
-	return fresh
+	return fresh, false
 }
 
 func (c *copier) save(ctx context.Context) error {
 	now := c.began
 	now.Next, now.at = c.next, c.at
+	now.isCompacted, now.resumption = c.source.Compaction.IsKnown(), c.snapshot.Resumption()
 	c.saved = time.Now()
 	return c.to.Retry(ctx, func() error { return c.checkpoints.save(ctx, c.partition, now) })
 }
 
+// copyAll copies up to end, and further if compaction of the source calls for it.
 func (c *copier) copyAll(ctx context.Context, end int64) (err error) {
-	if c.Append {
-		err = c.appendUpTo(ctx, end)
-	} else {
-		err = c.copyUpTo(ctx, end, c.skipExisting)
+	for {
+		if c.Append {
+			err = c.appendUpTo(ctx, end)
+		} else {
+			err = c.copyUpTo(ctx, end, c.skipExisting)
+		}
+		if err != nil {
+			return err
+		}
+
+		end, err = c.snapshot.Extend(ctx, c.next)
+		if err != nil || end == c.next {
+			doubt := c.explainDoubt(err)
+			return errors.Join(doubt, c.save(ctx))
+		}
 	}
-	if err != nil {
-		return err
-	}
-	return c.save(ctx)
 }
 
 func (c *copier) copyUpTo(ctx context.Context, end int64, skip filter) error {
@@ -162,26 +184,27 @@ func (c *copier) copyUpTo(ctx context.Context, end int64, skip filter) error {
 		if err != nil {
 			return err
 		}
+		f = f.Below(end)
 		if f.Bytes == 0 {
-			c.removed += min(f.Next, end) - c.next
+			c.removed += f.Next - c.next
 		}
+		c.snapshot.Take(f) // before a checkpoint passes a gap
 
-		records := slices.DeleteFunc(f.Records, func(r *kgo.Record) bool { return r.Offset >= end })
-		missing, err := skip(ctx, records)
+		missing, err := skip(ctx, f.Records)
 		if err == nil && len(missing) > 0 {
 			err = c.write(ctx, missing)
 		}
 		if err != nil {
 			return err
 		}
-		c.next = min(f.Next, end)
-		c.Progress(len(records))
+		c.next = f.Next
+		c.Progress(len(f.Records))
 	}
 	return nil
 }
 
 // skipExisting is the filter for a target that has only copies: those that an earlier run has written after its last
-// checkpoint.
+// checkpoint. It needs both topics whole: see findPlace.
 func (c *copier) skipExisting(ctx context.Context, records []*kgo.Record) (_ []*kgo.Record, err error) {
 	for len(records) > 0 && c.at < c.end {
 		if len(c.existing.Records) == 0 {
@@ -192,13 +215,18 @@ func (c *copier) skipExisting(ctx context.Context, records []*kgo.Record) (_ []*
 
 		there := c.existing.Records
 		if len(there) == 0 || there[0].Offset != c.at || !isCopy(there[0], records[0]) {
-			return nil, fmt.Errorf("offset %d of the target is no copy of %s: name a new topic, or add --append",
-				c.at, c.from.label(records[0].Offset))
+			return nil, c.noCopy(c.at, records[0].Offset)
 		}
 		c.next, c.at = records[0].Offset+1, c.at+1
 		c.existing.Records, records = there[1:], records[1:]
 	}
 	return records, nil
+}
+
+// noCopy says that an offset of the target does not have the record at an offset of the source.
+func (c *copier) noCopy(at, next int64) error {
+	return fmt.Errorf("offset %d of the target is no copy of %s: name a new topic, or add --append", at,
+		c.from.label(next))
 }
 
 func isCopy(a, b *kgo.Record) bool {

@@ -79,6 +79,7 @@ func Run(ctx context.Context, o Options) ([]Partition, error) {
 	copiers := make([]*copier, len(chosen))
 	for i, partition := range chosen {
 		copiers[i] = &copier{Options: o, partition: partition, from: from.partitions[partition], checkpoints: saved,
+			source: o.snapshotConfig(from, partition), isTargetCompacted: isCompacted, rewritten: map[digest]bool{},
 			next: kafkaops.Unknown, keepsNewer: isCompacted && o.Append && saved.hasRanges && o.File == nil}
 	}
 	if err := forEach(copiers, func(c *copier) error { return c.checkStartOffset(ctx) }); err != nil {
