@@ -102,6 +102,9 @@ func (f *fetching) fill(out *kmsg.FetchResponseTopicPartition, current *state, t
 	if err != nil {
 		return err
 	}
+	if first := f.logs[tp]; l.compactedTo > max(first.compactedTo, first.limit(f.committed)) {
+		return errCompacted
+	}
 	upTo, err := l.readable(wanted.from, wanted.to, f.committed)
 	if err != nil {
 		return err

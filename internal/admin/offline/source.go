@@ -2,7 +2,7 @@
 //
 // A Source plays a broker for clients in this process, so commands have one implementation for both. It serves the
 // offsets that the bucket had when it was opened. If a running cluster replaces an object meanwhile, it reads the
-// metadata again, and goes on at the same offset.
+// metadata again, and goes on at the same offset, unless compaction has gone beyond those offsets.
 package offline
 
 import (
@@ -179,7 +179,8 @@ func (s *Source) read(tp metadata.TopicPartition, offset int64, do func(*state) 
 			return nil
 		}
 
-		if s.noteFailure(tp, offset, used) >= maxAttempts || errors.Is(err, errRemoved) {
+		if s.noteFailure(tp, offset, used) >= maxAttempts || errors.Is(err, errRemoved) ||
+			errors.Is(err, errCompacted) {
 			return s.giveUp(tp, err)
 		}
 		_, isGap := errors.AsType[gap](err)

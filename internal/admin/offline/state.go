@@ -40,6 +40,7 @@ type log struct {
 	holes              []gap // by offset: no segment has them
 	missing            []gap // segments whose objects were not found
 	bytes              int64 // of its own objects
+	compactedTo        int64 // its segments may lack records in favour of those below
 
 	firstOpen int64                  // where the first open transaction begins, or the end
 	aborted   []commitlog.AbortedTxn // whose markers the bucket lacks, with the open ones
@@ -58,6 +59,10 @@ func (g gap) Error() string { return "the bucket lacks offsets " + textfmt.Offse
 
 // errRemoved is no gap, and no later state has the records.
 var errRemoved = errors.New("the cluster has removed them meanwhile")
+
+// errCompacted refuses a later state to a reader, whose end stays that of the first one.
+var errCompacted = errors.New("compaction has replaced records meanwhile by newer ones than the command reads, so " +
+	"keys would be missing: repeat the command, or read through the brokers")
 
 func load(ctx context.Context, cfg Config) (*state, error) {
 	v, err := restore.ReadView(ctx, cfg.ViewOptions)
@@ -110,6 +115,7 @@ func (s *state) measure(ctx context.Context, tp metadata.TopicPartition) (*log, 
 
 	l := &log{start: s.view.Image.Partition(tp).LogStartOffset}
 	next := l.start
+	isCopy := false
 	for {
 		rows, err := s.view.Store.LiveSegments(ctx, tp, next, rowsAtOnce)
 		if err != nil {
@@ -126,6 +132,8 @@ func (s *state) measure(ctx context.Context, tp metadata.TopicPartition) (*log, 
 			if !s.view.Bucket.Has(tiering.LogKey(row)) {
 				l.bytes += segmentpage.Of(row).OwnBytes
 			}
+			l.compactedTo = max(l.compactedTo, row.CompactedTo)
+			isCopy = isCopy || row.IsOfCopy()
 			l.addHole(gap{next, row.BaseOffset}, accepted)
 			next = row.EndOffset
 			l.tiered.to = next
@@ -134,6 +142,9 @@ func (s *state) measure(ctx context.Context, tp metadata.TopicPartition) (*log, 
 
 	l.end = max(next, s.view.Ends[tp])
 	l.stable, l.firstOpen = l.end, l.end
+	if isCopy { // of a log that replicas compact, and nothing tells how far they have looked
+		l.compactedTo = l.end
+	}
 	l.addHole(gap{next, l.end}, accepted)
 	return l, nil
 }
