@@ -165,7 +165,7 @@ func (v *visit) export() error {
 	}
 
 	// These writes fail only if the browser has left.
-	if s.HasRest() {
+	if s.HasRest() || err != nil {
 		rest := s.rest()
 		rest["format"], rest["decode"] = v.r.Form["format"], v.r.Form["decode"]
 		_ = out.WriteIncomplete(whyEarly(err, taken == s.Most), taken, v.restPage("export", rest))

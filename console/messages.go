@@ -1,6 +1,7 @@
 package console
 
 import (
+	"context"
 	"fmt"
 	"maps"
 	"slices"
@@ -12,6 +13,7 @@ import (
 	"varve/console/internal/filter"
 	"varve/console/internal/records"
 	"varve/internal/base/textfmt"
+	"varve/internal/client/kafkaops"
 )
 
 const (
@@ -100,6 +102,8 @@ func (v *visit) newReading(all []partition, page *messagesPage) (*records.Readin
 		Committed:  v.text("uncommitted") == "",
 		SchemaKeys: v.decoder != nil,
 		Fetch:      v.fetch,
+		Range:      v.logRange,
+		Compaction: func(ctx context.Context) kafkaops.Compaction { return v.compaction(ctx, all[0].Topic) },
 		Decode:     v.decode,
 		Index:      v.index(),
 		Authorize:  authorize,

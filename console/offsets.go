@@ -117,6 +117,20 @@ func (v *visit) logRanges(partitions []partition, committed bool) map[kafkaops.P
 	return kafkaops.LogRanges(ctx, v.broker, partitions, committed)
 }
 
+func (v *visit) logRange(p partition, committed bool) kafkaops.LogRange {
+	return v.logRanges([]partition{p}, committed)[p.PartitionName]
+}
+
+// compaction returns that of a topic, as far as the person may know it.
+func (v *visit) compaction(ctx context.Context, topic string) kafkaops.Compaction {
+	if !v.may(toDescribeConfigs, onTopic(topic)) { // asking would put a denial into the audit log
+		return kafkaops.AssumedCompaction()
+	}
+	ctx, cancel := context.WithTimeout(ctx, brokerTime)
+	defer cancel()
+	return kafkaops.DescribeCompaction(ctx, v.client, topic)[topic]
+}
+
 // maxEmptyResponses is after how many responses without records the console gives up.
 const maxEmptyResponses = 8
 

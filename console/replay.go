@@ -96,6 +96,7 @@ func (v *visit) previewReplay() error {
 		page.Rest = v.previewAddress(s.rest())
 	}
 	if page.Records > 0 {
+		confirmation.Set("end", s.rest().Get("end")) // compaction may have moved it
 		confirmation.Set("to", page.To)
 		confirmation.Set("limit", strconv.FormatInt(page.Records, 10))
 		confirmation.Set("once", rand.Text())
@@ -137,7 +138,7 @@ func (v *visit) replay() error {
 	}
 
 	page := replayedPage{account: run.account, To: v.text("to"), IsRepeat: !isFirst}
-	if page.Early != "" {
+	if run.account.begin != "" {
 		rest := v.view()
 		rest.Set("id", v.text("id"))
 		rest.Set("begin", run.account.begin)
@@ -159,6 +160,8 @@ func (v *visit) runReplay(all []partition) (account, error) {
 		return account{}, err
 	}
 
+	s.IsState = false // only what the preview has counted is written
+
 	c := records.NewCopier(records.CopierConfig{Target: target, KeepsPartition: len(target) == len(all),
 		Leaders: v.broker, Authorize: func() error { return v.require(toWrite, onTopic(target[0].Topic)) }})
 	taken, unread := s.Scan(v.ctx, s.Most, replayTime, func(r *kgo.Record) error { return c.Add(v.ctx, r) })
@@ -170,6 +173,10 @@ func (v *visit) runReplay(all []partition) (account, error) {
 		done.Failed = err != nil
 		done.Early = whyEarly(err, taken == s.Most)
 		done.begin = s.rest().Get("begin")
+	} else if taken < s.Most && v.text("limit") != "" && s.Compaction(v.ctx).IsOn {
+		done.Failed = true
+		done.Early = fmt.Sprintf("Of the records that the preview has counted, %s have left the topic, as by "+
+			"compaction. Their keys may have newer ones: begin another replay to get those.", count(s.Most-taken))
 	}
 	return done, nil
 }

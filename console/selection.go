@@ -1,16 +1,18 @@
 package console
 
 import (
+	"cmp"
 	"fmt"
 	"net/http"
 	"net/url"
 	"strings"
 
 	"varve/console/internal/records"
+	"varve/internal/client/kafkaops"
 )
 
 // A selection is all records of a view: those of its range that its filters let through. Its ends
-// are fixed when it is made, so a scan ends however fast the topic grows.
+// are fixed when it is made, so a scan ends however fast the topic grows. Only compaction moves them.
 type selection struct {
 	*records.Reading
 	visit *visit
@@ -77,6 +79,10 @@ func (v *visit) selection(all []partition, most int64) (selection, error) {
 		}
 	}
 	r.Backward = false
+	r.IsState = cmp.Or(v.text("until"), "end") == "end"
+	if text := v.text("resumes"); text != "" {
+		r.Resumes = new(kafkaops.ParseResumption(text))
+	}
 	if isFixed {
 		err = v.fixRange(r)
 	}
@@ -111,5 +117,8 @@ func (s selection) rest() url.Values {
 	fields.Set("id", s.Cursors[0].TopicID.String())
 	fields.Set("begin", positions(s.Cursors, func(c *records.Cursor) int64 { return c.At }))
 	fields.Set("end", positions(s.Cursors, func(c *records.Cursor) int64 { return c.End }))
+	if s.Resumes != nil {
+		fields.Set("resumes", s.Resumes.String())
+	}
 	return fields
 }

@@ -38,6 +38,10 @@ type Config struct {
 
 	// Fetch reads about maxBytes of a partition.
 	Fetch func(p kafkaops.PartitionInfo, offset int64, maxBytes int32, committed bool) (kafkaops.Fetched, error)
+	// Range returns where a partition begins and ends now.
+	Range func(p kafkaops.PartitionInfo, committed bool) kafkaops.LogRange
+	// Compaction returns that of the topic, as it is now.
+	Compaction func(context.Context) kafkaops.Compaction
 	// Decode returns a key or value as JSON, and neither JSON nor an error for data without a schema.
 	Decode func(*kgo.Record, serde.Field) (serde.Decoded, error)
 	// Index finds the offsets that may have a key or a time.
@@ -52,6 +56,10 @@ type Reading struct {
 	Config
 	Backward bool
 	Cursors  []*Cursor
+	// IsState says that the cursors end where their partitions did. Scan moves these ends if compaction calls for it.
+	IsState bool
+	// Resumes is of the first cursor with more, if an earlier Scan has ended within it. Scan leaves the next one here.
+	Resumes *kafkaops.Resumption
 
 	times   kafkaops.TimeRange
 	skipper *kafkaops.Skipper // nil: nothing is skipped
@@ -201,8 +209,7 @@ func (r *pager[M]) fill(ctx context.Context, cursors []*buffer[M]) {
 // fetchBelow reads a partition once, from an offset on, and drops the records from end on.
 func (r *pager[M]) fetchBelow(c *buffer[M], offset, end int64) (kafkaops.Fetched, error) {
 	got, err := r.Fetch(c.PartitionInfo, offset, windowBytes, r.Committed)
-	got.Records = slices.DeleteFunc(got.Records, func(record *kgo.Record) bool { return record.Offset >= end })
-	got.Next = min(got.Next, end)
+	got = got.Below(end)
 	r.records.Add(int64(len(got.Records)))
 	r.bytes.Add(got.Bytes)
 	return got, err
