@@ -203,7 +203,8 @@ func (c *cluster) readAt(leader int32, name string, i int, onlyCommitted bool) (
 		}
 
 		got, next := kgo.ProcessFetchPartition(kgo.ProcessFetchPartitionOpts{Offset: offset, Topic: name,
-			Partition: int32(i), IsolationLevel: isolation}, &resp.Topics[0].Partitions[0], nil, nil)
+			Partition: int32(i), IsolationLevel: isolation}, &resp.Topics[0].Partitions[0],
+			kgo.DefaultDecompressor(), nil)
 		if got.Err != nil {
 			return r, fmt.Errorf("at offset %d: %w", offset, got.Err)
 		}
