@@ -100,7 +100,7 @@ test-bench: build ## whether the measures of long histories, sustained loads, re
 	go run ./bench -pairs 1 -aged-partitions 6 -aged-segments 3000 -aged-files 300 -measures aged
 	go run ./bench -pairs 1 -length 3s -size 200 -systems varve -measures live-replay,live-erase,max-batches,max-rf3
 	go run ./bench -pairs 1 -length 1s -compare bin/varve,bin/varve -measures max-batches
-	go run ./bench -pairs 1 -size 40 -search-mb 5 -measures replay-bucket,search
+	go run ./bench -pairs 1 -size 40 -search-mb 5 -measures replay-bucket,replay-slow-group,search
 	go run ./bench -pairs 1 -length 1s -size 100 -measures amplification,state-restore
 
 # Counted, not timed: when -fuzztime is a duration, go's coordinator may report its own deadline as a failure (golang/go#75804).

@@ -19,6 +19,7 @@ type fetcher struct {
 	bytes int64
 
 	maxBytes, partitionMaxBytes int32
+	rate                        float64 // bytes per second that readTo takes to handle a response; 0: no time
 }
 
 func newFetcher(addr, topic string, from []int64) (*fetcher, error) {
@@ -110,8 +111,12 @@ func (f *fetcher) countBatches(i int32, b []byte) int64 {
 func (f *fetcher) readTo(end []int64) error {
 	deadline := time.Now().Add(5 * time.Minute)
 	for !f.reached(end) {
-		if _, err := f.poll(500 * time.Millisecond); err != nil {
+		got, err := f.poll(500 * time.Millisecond)
+		if err != nil {
 			return err
+		}
+		if f.rate > 0 {
+			time.Sleep(time.Duration(float64(got) / f.rate * float64(time.Second)))
 		}
 		if time.Now().After(deadline) {
 			return fmt.Errorf("%s: at %v of %v after five minutes", f.topic, f.next, end)
