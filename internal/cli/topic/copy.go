@@ -7,12 +7,14 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
 	"varve/internal/base/textfmt"
 	"varve/internal/cli/connect"
 	"varve/internal/cli/output"
+	"varve/internal/client/kafkaops"
 	"varve/internal/client/kafkaops/topiccopy"
 )
 
@@ -23,6 +25,9 @@ type copyOptions struct {
 	appends      bool
 	partitions   []int32
 	startOffsets []string
+	previousRun  string
+
+	previousRunAt time.Time // previousRun, once run has read it
 }
 
 const copyLong = `Copy the committed records of a topic into the same partitions of another, with their timestamps.
@@ -65,6 +70,8 @@ func topicCopyCommand() *cobra.Command {
 	flags.BoolVar(&o.appends, "append", false, "write behind the records that the target has from elsewhere")
 	flags.StringSliceVar(&o.startOffsets, "start-offsets", nil,
 		"begin at these offsets of the source, as PARTITION:OFFSET,...; other partitions begin at their starts")
+	flags.StringVar(&o.previousRun, "previous-run", "",
+		"when the run began that has ended at --start-offsets; shows that no tombstone can have expired since")
 	return cmd
 }
 
@@ -98,6 +105,8 @@ func (o *copyOptions) checkFlags(cmd *cobra.Command) error {
 		return errors.New("--start-offsets is for a topic: repeat an import to go on with it")
 	case cmd.Flags().Changed("start-offsets") && len(o.startOffsets) == 0:
 		return errors.New("--start-offsets is empty: write PARTITION:OFFSET, as in 0:100,1:50")
+	case cmd.Flags().Changed("previous-run") && len(o.startOffsets) == 0:
+		return errors.New("--previous-run is for --start-offsets: give both, or neither")
 	case !o.from.isUsualCluster() && !o.to.isUsualCluster() && o.HasFlags():
 		return errors.New("--brokers, -X, --profile and --command-config would have no effect, since the flags " +
 			"--from-* and --to-* name both sides: remove them")
@@ -116,10 +125,26 @@ func (o *copyOptions) run(cmd *cobra.Command, names []string) error {
 	if err != nil {
 		return err
 	}
+	if cmd.Flags().Changed("previous-run") {
+		if o.previousRunAt, err = parsePreviousRun(o.previousRun, time.Now()); err != nil {
+			return err
+		}
+	}
 
 	wanted := connect.Selection{Topics: func(name string) bool { return name == names[0] }, Partitions: o.partitions,
 		Purpose: connect.ForCommittedRecords}
 	return o.bucket.WithBucket(cmd, wanted, func() error { return o.connectAndCopy(cmd, names, starts) })
+}
+
+func parsePreviousRun(text string, now time.Time) (time.Time, error) {
+	at, err := kafkaops.ParseTime(text, now)
+	if err != nil {
+		return at, fmt.Errorf("--previous-run: %w", err)
+	}
+	if at.After(now) {
+		return at, errors.New("--previous-run lies in the future: give the time at which the last run began")
+	}
+	return at, nil
 }
 
 func (o *copyOptions) connectAndCopy(cmd *cobra.Command, names []string, starts topiccopy.StartOffsets) error {
@@ -134,8 +159,9 @@ func (o *copyOptions) connectAndCopy(cmd *cobra.Command, names []string, starts 
 	results, err := o.copy(cmd, topiccopy.Options{
 		Source: topiccopy.Topic{Client: o.from.client, Name: names[0]},
 		Target: topiccopy.Topic{Client: o.to.client, Name: names[len(names)-1]},
-		Append: o.appends, StartOffsets: starts, Partitions: o.partitions, Progress: progress.Add,
-		Note: func(text string) { cmd.PrintErrln("note:", textfmt.Printable(text)) },
+		Append: o.appends, StartOffsets: starts, PreviousRun: o.previousRunAt, Partitions: o.partitions,
+		Progress: progress.Add,
+		Note:     func(text string) { cmd.PrintErrln("note:", textfmt.Printable(text)) },
 	})
 	progress.Clear()
 

@@ -6,6 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"hash/maphash"
+	"strconv"
+	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -18,6 +20,8 @@ const (
 	MaxSnapshotKeys = 8_000_000
 	// maxJumps is how many jumps a Snapshot keeps apart.
 	maxJumps = 1024
+	// maxNamedKeys is how many keys an error names.
+	maxNamedKeys = 20
 )
 
 // The errors of a Snapshot whose reader has got all that the log has, but not all deletions.
@@ -176,7 +180,7 @@ func (s *Snapshot) Extend(ctx context.Context, end int64) (int64, error) {
 		return span.End, err
 	}
 
-	if err := s.checkDeletions(); err != nil {
+	if err := s.checkDeletions(ctx); err != nil {
 		return end, err
 	}
 	s.Accept()
@@ -261,16 +265,38 @@ func (s *Snapshot) compareKeys(ctx context.Context, end int64) error {
 }
 
 // checkDeletions returns an error if the result may have a key that the log has deleted.
-func (s *Snapshot) checkDeletions() error {
+func (s *Snapshot) checkDeletions(ctx context.Context) error {
 	remedy := cmp.Or(s.cfg.Remedy, "raise delete.retention.ms of the topic, and read it again from its start")
 	if s.isUnchecked {
 		return fmt.Errorf("%w, so the result may have deleted keys: %s", ErrUncheckedDeletions, remedy)
 	}
 	if missing := s.countMissing(); missing > 0 {
-		return fmt.Errorf("%w, so the result has %s that the source no longer has: %s", ErrMissedDeletions,
-			textfmt.Count(missing, "key"), remedy)
+		return fmt.Errorf("%w, so the result has %s that the source no longer has%s: %s", ErrMissedDeletions,
+			textfmt.Count(missing, "key"), s.nameMissing(ctx), remedy)
 	}
 	return nil
+}
+
+// nameMissing returns some of the keys that the log lacks, in parentheses. It is empty if only their hashes are known.
+func (s *Snapshot) nameMissing(ctx context.Context) string {
+	if s.cfg.Result == nil {
+		return ""
+	}
+
+	var names []string
+	named := map[uint64]bool{}
+	err := s.cfg.Result(ctx, func(r *kgo.Record) {
+		hash := maphash.Bytes(s.seed, r.Key)
+		isFound, isWanted := s.keys[hash]
+		if isWanted && !isFound && !named[hash] && len(names) < maxNamedKeys {
+			named[hash] = true
+			names = append(names, strconv.Quote(string(r.Key)))
+		}
+	})
+	if err != nil || len(names) == 0 {
+		return "" // the loss is the error that matters
+	}
+	return " (" + strings.Join(names, ", ") + ")"
 }
 
 func (s *Snapshot) countMissing() (missing int) {

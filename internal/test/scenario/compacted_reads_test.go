@@ -199,6 +199,27 @@ func TestAnExportOfChangesCannotVouchForExpiredTombstones(t *testing.T) {
 	}
 }
 
+// The record before the start offset is gone, so only the user can tell how old the last export is.
+func TestAnExportOfChangesTakesTheTimeOfTheLastOne(t *testing.T) {
+	testenv.CI(t)
+	t.Parallel()
+	r := startStateRig(t, "-p 1")
+	r.put("state", 0, 0, "hot hot hot")
+	r.compactTo("state", 1)
+	testcli.MustSay(t, "OK", r.on("topic alter-config state --set delete.retention.ms=86400000")...)
+
+	const changes = "topic copy state --to-file - --start-offsets 0:1"
+	for flag, want := range map[string]string{"": "--previous-run", " --previous-run=-48h": "export the whole topic"} {
+		_, said, err := testcli.RunWithStderr(t, r.on(changes+flag)...)
+		if err == nil || !strings.Contains(said, want) {
+			t.Errorf("with %q: %v\n%s", flag, err, said)
+		}
+	}
+	testcli.MustSay(t, `"records":1`, r.on(changes+" --previous-run=-1h")...)
+	testcli.MustRefuse(t, "lies in the future", r.on(changes+" --previous-run=2999-01-01T00:00:00Z")...)
+	testcli.MustRefuse(t, "is for --start-offsets", r.on("topic copy state --to-file - --previous-run=-1h")...)
+}
+
 func TestAReadOfTheBucketFailsIfCompactionOvertakesIt(t *testing.T) {
 	testenv.CI(t)
 	t.Parallel()
@@ -326,7 +347,7 @@ func TestAResumedCopyReportsExpiredTombstones(t *testing.T) {
 	r.put("state", 0, 0, "-a c")
 	r.compactTo("state", 2)
 	for range 2 {
-		testcli.MustRefuse(t, "1 key that the source no longer has", plain...)
+		testcli.MustRefuse(t, `1 key that the source no longer has ("a")`, plain...)
 	}
 	testcli.MustRefuse(t, "the target may have deleted keys", appending...)
 	testcli.MustSay(t, "0 0 6", appending...)

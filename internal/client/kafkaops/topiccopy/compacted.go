@@ -21,14 +21,15 @@ func (c *copier) beginSnapshot(ctx context.Context, source kafkaops.LogRange) {
 	case !c.Append && c.at < c.end: // nothing tells what the earlier runs have met
 		cfg.Resumes = &kafkaops.Resumption{}
 	case c.Append && hasStart:
-		cfg.Resumes = resumptionAt(ctx, cfg, source, c.next)
+		cfg.Resumes = c.resumptionAt(ctx, cfg, source, c.next)
 	}
 
 	// Other producers' keys would look like missed deletions, so the target is asked only if nothing else knows.
 	if !c.Append || cfg.Resumes != nil {
 		cfg.Result = c.eachCopy
 	}
-	cfg.Remedy = "copy into a new topic, or delete these keys in the source once more and repeat the command"
+	cfg.Remedy = "copy into a new topic, or delete these keys in the source once more and repeat the command, " +
+		"which names any further ones"
 	c.snapshot = kafkaops.NewSnapshot(cfg)
 }
 

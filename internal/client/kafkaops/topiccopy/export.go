@@ -57,7 +57,7 @@ func Export(ctx context.Context, o Options, to Exporter) ([]Partition, error) {
 	results := make([]Partition, len(chosen))
 	for i, partition := range chosen {
 		e := &export{from: from.partitions[partition], to: to, result: Partition{Partition: partition}}
-		if err := e.run(ctx, starts, o.snapshotConfig(from, partition)); err != nil {
+		if err := e.run(ctx, o, o.snapshotConfig(from, partition)); err != nil {
 			return nil, err
 		}
 		results[i] = e.result
@@ -76,19 +76,22 @@ type export struct {
 	result  Partition
 }
 
-func (e *export) run(ctx context.Context, starts StartOffsets, cfg kafkaops.SnapshotConfig) error {
+func (e *export) run(ctx context.Context, o Options, cfg kafkaops.SnapshotConfig) error {
 	all, allErr := e.from.LogRange(ctx, false)
 	stable, stableErr := e.from.LogRange(ctx, true)
 	if err := cmp.Or(allErr, stableErr); err != nil {
 		return err
 	}
 	e.next = all.Start
-	if start, isGiven := starts[e.result.Partition]; isGiven {
+	if start, isGiven := o.StartOffsets[e.result.Partition]; isGiven {
 		e.next = start
-		cfg.Resumes = resumptionAt(ctx, cfg, stable, start)
+		cfg.Resumes = o.resumptionAt(ctx, cfg, stable, start)
 	}
 	if cfg.Resumes != nil {
 		cfg.Remedy = "export the whole topic, without --start-offsets"
+	}
+	if cfg.Resumes != nil && o.PreviousRun.IsZero() {
+		cfg.Remedy = "say with --previous-run when the last export began, or " + cfg.Remedy
 	}
 	if err := checkStart(e.result.Partition, e.next, all); err != nil {
 		return err

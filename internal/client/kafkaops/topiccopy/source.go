@@ -84,10 +84,13 @@ func (o Options) snapshotConfig(s source, partition int32) kafkaops.SnapshotConf
 
 // resumptionAt returns what can be told of the records that a user has from below a start offset, or nil if there
 // can be none, or the source is not known to compact.
-func resumptionAt(ctx context.Context, cfg kafkaops.SnapshotConfig, stable kafkaops.LogRange,
+func (o Options) resumptionAt(ctx context.Context, cfg kafkaops.SnapshotConfig, stable kafkaops.LogRange,
 	start int64) *kafkaops.Resumption {
 	if start == 0 || !cfg.Compaction.IsKnown() {
 		return nil
+	}
+	if !o.PreviousRun.IsZero() {
+		return &kafkaops.Resumption{SinceMs: o.PreviousRun.UnixMilli(), TombstoneMs: cfg.Compaction.TombstoneMs}
 	}
 	before := kafkaops.Span{First: stable.Start, End: min(start, stable.End)}
 	return new(kafkaops.ResumptionAt(ctx, cfg.Log, before, cfg.Compaction))

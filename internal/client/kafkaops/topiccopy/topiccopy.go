@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 	"golang.org/x/sync/errgroup"
@@ -33,6 +34,7 @@ type Options struct {
 	File           *Spool // in place of Source
 	Append         bool   // the target may have other records, and other producers
 	StartOffsets   StartOffsets
+	PreviousRun    time.Time         // when the read began that has ended at StartOffsets; zero: unknown
 	Partitions     []int32           // empty: all. Other runs may copy the others meanwhile
 	Progress       func(records int) // is called concurrently
 	Note           func(text string) // tells what a user may not expect of the target
