@@ -12,6 +12,7 @@ import (
 	"varve/internal/admin"
 	"varve/internal/admin/fork"
 	"varve/internal/config"
+	"varve/internal/test/testcli"
 	"varve/internal/test/testenv"
 	"varve/internal/test/testfault"
 )
@@ -25,7 +26,9 @@ func TestAForkUndoesAMistakenCompactionOfAQuietTopic(t *testing.T) {
 	}
 	c.set("flights", "cleanup.policy=compact")
 	c.awaitClean("flights", 4)
-	c.refuses("topic restore flights --records --dry-run", "topic fork flights NEW-TOPIC --at", "set it back first")
+	advice := c.refuses("topic restore flights --records --dry-run", "set it back first")
+	command := strings.Join(testcli.Advice(t, advice, "topic fork flights NEW-TOPIC --at"), " ")
+	c.says(strings.NewReplacer("NEW-TOPIC", "earlier", " --at TIME", c.at(5)).Replace(command))
 
 	// What a reader may have does not depend on later records either.
 	cfg, err := config.NewBroker(map[string]string{"varve.bucket.url": "file://" + c.bucket})
@@ -50,9 +53,10 @@ func TestAForkUndoesAMistakenCompactionOfAQuietTopic(t *testing.T) {
 	}
 	c.wantAll("left", "2:a=2 3:b=2")
 
-	c.refuses("topic restore flights --records --dry-run", "topic fork flights NEW-TOPIC` brings")
+	advice = c.refuses("topic restore flights --records --dry-run", "brings those records back")
+	command = strings.Join(testcli.Advice(t, advice, "topic fork flights NEW-TOPIC"), " ")
 	for name, cut := range map[string]string{"all": "", "before": c.at(5)} {
-		if said := c.says("topic fork flights " + name + cut); strings.Contains(said, "lacks") {
+		if said := c.says(strings.Replace(command, "NEW-TOPIC", name, 1) + cut); strings.Contains(said, "lacks") {
 			t.Errorf("fork %s has all records, but the command says:\n%s", name, said)
 		}
 		c.wantAll(name, "0:a=1 1:b=1 2:a=2 3:b=2")
