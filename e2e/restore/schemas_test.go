@@ -95,11 +95,17 @@ func requireText(t *testing.T, said, want string) {
 	}
 }
 
+// backups returns the files of the backups' indexes.
+func (s *schemaScene) backups() []string {
+	paths, _ := filepath.Glob(s.Dir + "/bucket/backup/*.zst") // the pattern is valid
+	return paths
+}
+
 // awaitBackup waits for a backup, and returns an --until that excludes later changes.
 func (s *schemaScene) awaitBackup(t *testing.T) string {
 	t.Helper()
 	testcluster.Eventually(t, patience, func() error {
-		if backups, _ := filepath.Glob(s.Dir + "/bucket/backup/*.zst"); backups == nil {
+		if s.backups() == nil {
 			return errors.New("there is no backup")
 		}
 		return nil
@@ -151,9 +157,20 @@ func TestSchemasSurviveALossyFailover(t *testing.T) {
 	t.Parallel()
 	s := startSchemaScene(t, time.Second)
 	s.write(t)
+	earlier := s.backups()
 	s.Postgres.Save()
 	s.write(t)
 	s.KillAll(t)
+
+	// A backup of the last moment may know more than the broker has noted, which then rightly waits for a restore.
+	for _, backup := range s.backups() {
+		if slices.Contains(earlier, backup) {
+			continue
+		}
+		if err := os.Remove(backup); err != nil {
+			t.Fatal(err)
+		}
+	}
 	s.Postgres.FailOver()
 	s.StartAll(t)
 	s.decodeAll(t)
