@@ -109,9 +109,31 @@ func testErasureEndsAfterARestoreOfReplacedSegments(t *testing.T, level ...strin
 		return c.checkCount(1, `SELECT least(1, count(*)) FROM remote_segment WHERE state = 2`)
 	})
 
-	c.restore(testpg.EmptyURL(t), "--until", moment.Format(time.RFC3339Nano))
+	c.lose()
+	c.removeUnfinishedUploads()
+	database := testpg.EmptyURL(t)
+	if said, err := c.tryRestore(database, "--until", moment.Format(time.RFC3339Nano), "--disks-lost"); err != nil {
+		t.Fatalf("%v\n%s", err, said)
+	}
+	c.startAnew(database)
+
 	c.expect(true, "erase flights --key "+forgotten)
 	if holders := c.holders(); len(holders) > 0 {
 		t.Errorf("these have the key: %q", holders)
+	}
+}
+
+// removeUnfinishedUploads deletes the objects of uploads that the end of the brokers has interrupted. An older backup
+// does not know them, and an erasure leaves unknown objects to the operator.
+func (c *tieredCluster) removeUnfinishedUploads() {
+	c.t.Helper()
+	intents := testpg.Select[struct{ ID string }](c.t, c.sql,
+		`SELECT segment_id::text FROM remote_segment WHERE state = 0`)
+	for _, intent := range intents {
+		objects, err := filepath.Glob(filepath.Join(c.bucket, "*", "*", "*", "*-"+intent.ID+".*"))
+		check(c.t, err)
+		for _, object := range objects {
+			check(c.t, os.Remove(object))
+		}
 	}
 }
