@@ -110,10 +110,16 @@ func (c *chunkCache) get(k chunkKey) *entry {
 }
 
 // has reports whether a chunk is there, which is no use of it.
-func (c *chunkCache) has(k chunkKey) bool {
+func (c *chunkCache) has(k chunkKey) bool { return c.peek(k) != nil }
+
+// peek returns the bytes of a chunk, or nil. That is no use of it.
+func (c *chunkCache) peek(k chunkKey) []byte {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.mu.entries[k] != nil
+	if e := c.mu.entries[k]; e != nil {
+		return e.data
+	}
+	return nil
 }
 
 // finished notes that a reader has read a chunk to its end.
@@ -121,12 +127,16 @@ func (c *chunkCache) finished(k chunkKey) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if e := c.mu.entries[k]; e != nil {
-		c.unlinkLocked(e)
-		c.releaseLocked(e)
-		e.finished = true
-		c.linkLocked(e)
-		c.admitLocked()
+		c.finishLocked(e)
 	}
+}
+
+func (c *chunkCache) finishLocked(e *entry) {
+	c.unlinkLocked(e)
+	c.releaseLocked(e)
+	e.finished = true
+	c.linkLocked(e)
+	c.admitLocked()
 }
 
 // linkLocked puts e into the account that its state calls for, as just used.

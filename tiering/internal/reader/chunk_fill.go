@@ -1,6 +1,7 @@
 package reader
 
 import (
+	"context"
 	"errors"
 	"time"
 
@@ -14,8 +15,7 @@ import (
 
 const (
 	// seekRanges is into how many parallel GETs the first chunk after a seek is split, so that it
-	// takes little more than the latency of one. Less than a chunk would not do: only the chunk's
-	// checksum covers the offsets and leader epochs of its batches.
+	// takes little more than the latency of one.
 	seekRanges = 8
 	// busyLoads is the number of loads from which on more connections would add no bandwidth.
 	busyLoads = 8
@@ -28,9 +28,11 @@ const noGeneration = -1
 type demand struct {
 	claim   *claim // nil for a search
 	class   class
-	isSeek  bool  // somebody waits for a first record
-	isAhead bool  // the consumer has not reached the chunk
-	upTo    int64 // from this offset on, it reads the local log or may read nothing
+	isSeek  bool // somebody waits for a first record
+	isAhead bool // the consumer has not reached the chunk
+	// followsBlock says that the consumer has had a block, and waits for the rest of its first chunk.
+	followsBlock bool
+	upTo         int64 // from this offset on, it reads the local log or may read nothing
 	// diskGeneration is from before the segment was looked up, so that no chunk outlives its erasure on the disk.
 	diskGeneration int64
 }
@@ -58,7 +60,7 @@ func (r *Reader) startLoad(p Place, d demand) (wait <-chan struct{}, refused boo
 		// It is queued here, so that the chunks of a consumer get their memory in order.
 		l.onDisk = r.isOnDisk(p)
 		r.chunks.enqueue(l)
-		r.running.Go(func() { r.chunkGets.end(key, r.runLoad(p, l, d.isSeek)) })
+		r.running.Go(func() { r.chunkGets.end(key, r.runLoad(p, l, d.isSeek || d.followsBlock)) })
 	}
 	return wait, false, err
 }
@@ -90,30 +92,59 @@ func (r *Reader) runLoad(p Place, l *load, isSeek bool) error {
 // fetch returns the checked bytes of a chunk, from the disk cache or by so many GETs. replayed says that it is for
 // a consumer that reads in order.
 func (r *Reader) fetch(p Place, ranges int, replayed bool) ([]byte, error) {
-	row, key := p.Row(), p.key()
 	if data := r.fromDisk(p); data != nil {
 		r.metrics.diskHits.Inc()
 		return data, nil
 	}
 
-	offset, length := p.Table.StoredRange(p.Chunk)
-	stored := make([]byte, length)
-	if err := r.store.read(r.ctx, segment.LogKey(row), offset, stored, ranges); err != nil {
-		return nil, r.failed(row, err)
-	}
-	r.metrics.fetched.Add(float64(length))
-	data, err := segment.DecodeChunk(p.Table, row, p.Chunk, stored)
+	data, err := r.download(p, ranges)
 	if err != nil {
-		r.metrics.corrupt.Inc()
-		return nil, r.failed(row, err)
+		return nil, r.failed(p.Row(), err)
 	}
 
 	if replayed {
-		r.cfg.Disk.OfferReplayed(key, data)
+		r.cfg.Disk.OfferReplayed(p.key(), data)
 	} else {
-		r.cfg.Disk.Offer(key, data)
+		r.cfg.Disk.Offer(p.key(), data)
 	}
 	return data, nil
+}
+
+// download returns the checked bytes of a chunk or a block, from the bucket.
+func (r *Reader) download(p Place, ranges int) ([]byte, error) {
+	if !p.isBlock {
+		data, err := r.downloadAround(p, ranges)
+		if data != nil || err != nil {
+			return data, err
+		}
+	}
+
+	offset, length := p.Table.StoredRange(p.Chunk)
+	stored := make([]byte, length)
+	err := r.readStored(r.ctx, p.Row(), offset, stored, ranges)
+	if err != nil {
+		return nil, err
+	}
+	return r.decode(p, stored)
+}
+
+// readStored fills stored from the .log object of row.
+func (r *Reader) readStored(ctx context.Context, row *metadata.RemoteSegment, offset int64, stored []byte,
+	ranges int) error {
+	err := r.store.read(ctx, segment.LogKey(row), offset, stored, ranges)
+	if err != nil {
+		return err
+	}
+	r.metrics.fetched.Add(float64(len(stored)))
+	return nil
+}
+
+func (r *Reader) decode(p Place, stored []byte) ([]byte, error) {
+	data, err := segment.DecodeChunk(p.Table, p.Row(), p.Chunk, stored)
+	if err != nil {
+		r.metrics.corrupt.Inc()
+	}
+	return data, err
 }
 
 // failed logs and counts a failed read of a segment, and returns the error for the client: it may

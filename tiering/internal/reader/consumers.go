@@ -64,15 +64,15 @@ type claim struct {
 	consumer *consumer
 	from, to int64 // offsets of the last read: where it began, and behind its last batch
 	isJump   bool  // it has replaced a claim at another offset, and has had no records
+	inBlock  bool  // its last records were from a block, behind which nothing is read ahead
 
 	entries map[*entry]struct{}
 	held    int64 // bytes of the entries, and of its loads
 	ended   bool
 }
 
-// ask notes a read at offset, and returns the claim that it belongs to, and whether somebody waits for a first
-// record there.
-func (c *chunkCache) ask(id consumerID, tp metadata.TopicPartition, offset int64) (_ *claim, isSeek bool) {
+// ask notes a read at offset. It sets the claim that this belongs to in d, and how urgent it is.
+func (c *chunkCache) ask(id consumerID, tp metadata.TopicPartition, offset int64, d *demand) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	now := time.Now()
@@ -96,7 +96,9 @@ func (c *chunkCache) ask(id consumerID, tp metadata.TopicPartition, offset int64
 		who.claims[tp] = k
 	}
 	k.from = offset
-	return k, k.isJump || !who.served
+	d.claim = k
+	d.isSeek = k.isJump || !who.served
+	d.followsBlock = k.inBlock
 }
 
 func (who *consumer) noteRequest(now time.Time) {
@@ -116,15 +118,30 @@ func (c *chunkCache) served(k *claim, last chunkKey, end int64) {
 	defer c.mu.Unlock()
 	k.to = max(k.from, end)
 	k.isJump = false
+	k.inBlock = isBlock(last)
 
 	who := k.consumer
 	who.served = true
 	who.progress++
 	who.starved = 0
 
+	// The block with the first record was kept for the download of its chunk.
+	for e := range k.entries {
+		if isBlock(e.key) && e.key != last {
+			c.finishLocked(e)
+		}
+	}
+
 	if e := c.mu.entries[last]; e != nil && e.abandoned && !e.finished && !k.ended {
 		c.adoptLocked(k, e)
 	}
+}
+
+// holdsNothing reports whether k's consumer has no unread chunk, and none on its way.
+func (c *chunkCache) holdsNothing(k *claim) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return k.consumer.held == 0
 }
 
 // adoptLocked gives k a chunk that its former consumer has abandoned.

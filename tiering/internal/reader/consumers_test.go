@@ -325,7 +325,7 @@ func TestNoConsumerHoldsUpAFirstRecord(t *testing.T) {
 
 		atRate(3e6)(slow)
 		s.wantOnce(101, slow, other)
-		if s.fetched.Load() != 101*chunkBytes {
+		if s.fetched.Load() != 100*chunkBytes+blockBytes {
 			t.Error("a chunk has given way")
 		}
 	})
@@ -428,6 +428,7 @@ func TestNothingIsDownloadedForAConsumerThatHasGone(t *testing.T) {
 	// The limit on reads keeps a load in its queue.
 	synctest.Test(t, func(t *testing.T) {
 		s := newSim(t, smallMemory, simChunks)
+		s.lacksBlocks = true
 		s.rate.Store(1e6)
 		first, queued := s.newClient(0, 1, 1), s.newClient(1, 1, 1)
 		first.fetchSome(1)
@@ -461,6 +462,7 @@ func TestARepeatedSearchSendsNoRequest(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		s := newSim(t, 0, simChunks) // fewer chunks than partitions
+		s.lacksBlocks = true
 		search := func(timestamp, from int64) (gets int64) {
 			before := s.gets.Load()
 			for p := range int32(20) {

@@ -98,14 +98,36 @@ func (r *Reader) searchChunks(ctx context.Context, p Place, ts, from int64) (fou
 			break
 		}
 
-		data, err := r.Chunk(ctx, p)
+		// The record with the timestamp that the table names may lie before from. Then
+		// a later chunk has the answer.
+		if found, ok, err = r.searchChunk(ctx, p, ts, from); ok || err != nil {
+			return found, ok, err
+		}
+	}
+	return found, false, nil
+}
+
+// searchChunk is inSegment for p's chunk. It downloads only the blocks that may have the record.
+func (r *Reader) searchChunk(ctx context.Context, p Place, ts, from int64) (found commitlog.TimestampOffset, ok bool,
+	err error) {
+	places, err := await(ctx, func() ([]Place, <-chan struct{}, error) { return r.blocksFrom(p, from, true) })
+	if err != nil {
+		return found, false, err
+	}
+	if len(places) == 0 {
+		places = []Place{p}
+	}
+
+	for _, place := range places {
+		if place.chunk().MaxTimestamp < ts {
+			continue
+		}
+		data, err := r.Chunk(ctx, place)
 		if err != nil {
 			return found, false, err
 		}
-
-		// The record with the timestamp that the table names may lie before from. Then
-		// a later chunk has the answer.
-		if found, ok, err = firstSince(data, ts, from); ok || err != nil {
+		found, ok, err = firstSince(data, ts, from)
+		if ok || err != nil {
 			return found, ok, err
 		}
 	}

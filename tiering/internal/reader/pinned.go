@@ -29,12 +29,16 @@ func PinnedKey(row *metadata.RemoteSegment, chunk int) cache.Key {
 
 // isOnDisk reports whether the disk cache has p's chunk.
 func (r *Reader) isOnDisk(p Place) bool {
-	return r.cfg.Disk.Has(p.key()) || r.cfg.Disk.IsPinned(PinnedKey(p.Row(), p.Chunk))
+	return r.cfg.Disk.Has(p.key()) || !p.isBlock && r.cfg.Disk.IsPinned(PinnedKey(p.Row(), p.Chunk))
 }
 
 // fromDisk returns the checked bytes of p's chunk from the disk cache, or nil.
 func (r *Reader) fromDisk(p Place) []byte {
-	c := p.Table.Chunks[p.Chunk]
+	c := p.chunk()
+	if p.isBlock { // only whole chunks are pinned
+		return r.cfg.Disk.Get(p.key(), int(c.Length), c.CRC32C)
+	}
+
 	pinned := r.cfg.Disk.GetPinned(PinnedKey(p.Row(), p.Chunk), func(data []byte) bool {
 		return len(data) == int(c.Length) && crc32.Checksum(data, objstore.Castagnoli) == c.CRC32C
 	})
@@ -44,7 +48,7 @@ func (r *Reader) fromDisk(p Place) []byte {
 	return r.cfg.Disk.Get(p.key(), int(c.Length), c.CRC32C)
 }
 
-// A bundleFetcher reads and checks some of a segment's bundle, as segment.FetchTable does.
+// A bundleFetcher reads and checks some of a segment's bundle, as segment.FetchForReading does.
 type bundleFetcher func(context.Context, objstore.Bucket, *metadata.RemoteSegment) (*segment.Bundle, error)
 
 // fetchBundle has fetch read the pinned .idx object of row, or else that in bucket.

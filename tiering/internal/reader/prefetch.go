@@ -20,6 +20,10 @@ type Place struct {
 	Chunk   int
 
 	all *manifest.Index // of which Rows are a part; nil: there are no others
+
+	// With isBlock, Table has the segment's blocks in place of its chunks, and next must not be used. isInner says that
+	// the block does not end its chunk.
+	isBlock, isInner bool
 }
 
 // has reports whether p has a row i, and adds it if need be. It is false while its page is not in memory.
@@ -35,7 +39,14 @@ func (r *Reader) has(p *Place, i int) (ok bool, wait <-chan struct{}, err error)
 // Row returns the chunk's segment.
 func (p *Place) Row() *metadata.RemoteSegment { return &p.Rows[p.Segment] }
 
-func (p *Place) key() chunkKey { return keyOf(p.Table, p.Row(), p.Chunk) }
+func (p *Place) chunk() segment.Chunk { return p.Table.Chunks[p.Chunk] }
+
+func (p *Place) key() chunkKey {
+	if p.isBlock {
+		return blockKey(p.Row(), p.Chunk)
+	}
+	return keyOf(p.Table, p.Row(), p.Chunk)
+}
 
 // next moves p to the chunk behind it, into the next segment if it must. ok is false at the end of
 // history, and where the next table is not in memory: then wait or err is as of Reader.table, which
@@ -85,7 +96,8 @@ func (r *Reader) prefetch(p Place, left int, w window, d demand) {
 		ahead += p.Rows[i].LogBytes
 	}
 
-	d.class, d.isSeek, d.isAhead = w.class, false, true
+	d.class, d.isAhead = w.class, true
+	d.isSeek, d.followsBlock = false, false
 	ahead = 0
 	for n := 0; n < maxLoads && int64(left)+ahead < w.bytes; n++ {
 		if ok, _, _ := r.next(&p); !ok || p.Table.Chunks[p.Chunk].FirstOffset >= d.upTo {

@@ -73,6 +73,9 @@ type Reader struct {
 	streams  *streams
 	searches searchCache
 
+	blockTables    *lru.Cache[uuid.UUID, *segment.Bundle] // nil for a segment without blocks
+	blockTableGets *fills[uuid.UUID]
+
 	abortFree *lru.Cache[scanKey, offsetRange] // see scannedChunk.Aborted
 
 	ctx       context.Context // of the fills
@@ -139,6 +142,8 @@ func New(live *manifest.Catalog, host Host, cfg Config) *Reader {
 		_, found := r.tables.Get(id)
 		return found
 	})
+	r.blockTables = lru.NewCache[uuid.UUID, *segment.Bundle](blockTableBytes)
+	r.blockTableGets = newFills[uuid.UUID](r.ctx, &r.running, tablesInFlight, nil)
 	r.rowGets = newFills[metadata.TopicPartition](r.ctx, &r.running, lookupsInFlight, nil)
 	r.pageGets = newFills[uuid.UUID](r.ctx, &r.running, lookupsInFlight, nil)
 	return r
@@ -217,7 +222,7 @@ func (r *Reader) ReadFor(closed <-chan struct{}, tp metadata.TopicPartition, off
 	if closed == nil {
 		id.stream = w.stream
 	}
-	d.claim, d.isSeek = r.chunks.ask(id, tp, offset)
+	r.chunks.ask(id, tp, offset, &d)
 	d.class, d.upTo = w.class, limit
 	p, e, at, wait, err := r.locate(rows, offset, w, d)
 	if e == nil {
@@ -235,7 +240,10 @@ func (r *Reader) ReadFor(closed <-chan struct{}, tp metadata.TopicPartition, off
 		r.chunks.served(d.claim, p.key(), s.End)
 	}
 
-	r.prefetch(p, left, r.windowAfter(tp, offset, s.End, s.Bytes), d)
+	w = r.windowAfter(tp, offset, s.End, s.Bytes)
+	if !p.isBlock {
+		r.prefetch(p, left, w, d)
+	}
 	r.metrics.bytes.Add(float64(s.Bytes))
 	r.host.CountRead(tp, s.Bytes)
 	return s, wait, nil
@@ -261,14 +269,7 @@ func (r *Reader) locate(rows *manifest.Index, offset int64, w window, d demand) 
 		}
 
 		if e = r.chunks.get(p.key()); e == nil {
-			wait, refused, err := r.startLoad(p, d)
-			if !refused {
-				r.metrics.misses.Inc()
-			}
-			if !refused && err == nil {
-				r.prefetch(p, int(p.Table.Chunks[p.Chunk].Length), w, d)
-			}
-			return p, nil, 0, wait, err
+			return r.locateMissing(p, offset, w, d)
 		}
 
 		if at = segment.FindBatch(e.data, offset); at < len(e.data) {
@@ -279,6 +280,29 @@ func (r *Reader) locate(rows *manifest.Index, offset int64, w window, d demand) 
 	}
 }
 
+// locateMissing is locate for an offset in p's chunk, which is not in memory.
+func (r *Reader) locateMissing(p Place, offset int64, w window, d demand) (_ Place, e *entry, at int,
+	wait <-chan struct{}, err error) {
+	block, e, at, wait, err := r.locateInBlock(p, offset, d)
+	if e != nil {
+		r.metrics.hits.Inc()
+		return block, e, at, nil, nil
+	}
+	if wait != nil || err != nil {
+		r.metrics.misses.Inc()
+		return p, nil, 0, wait, err
+	}
+
+	wait, refused, err := r.startLoad(p, d)
+	if !refused {
+		r.metrics.misses.Inc()
+	}
+	if !refused && err == nil {
+		r.prefetch(p, int(p.chunk().Length), w, d)
+	}
+	return p, nil, 0, wait, err
+}
+
 // table returns what reading a segment takes of its bundle: the chunk table, and the transaction
 // index if there is one.
 func (r *Reader) table(row *metadata.RemoteSegment) (*segment.Bundle, <-chan struct{}, error) {
@@ -286,23 +310,30 @@ func (r *Reader) table(row *metadata.RemoteSegment) (*segment.Bundle, <-chan str
 		return t, nil, nil
 	}
 
-	wait, err := r.tableGets.start(row.ID, func(ctx context.Context) error {
-		b, err := r.fetchBundle(ctx, r.store, row, segment.FetchTable)
-
-		// The bytes of the segment can stand in for a lost index. They do not tell which
-		// transactions were aborted, so a segment with such transactions needs its index.
-		if errors.Is(err, objstore.ErrNotFound) && !row.HasTxnIndex && !segment.IsWithdrawn(row) {
-			b, err = r.tableOfBytes(row, err)
-		}
-
-		if err != nil {
-			return r.failed(row, err)
-		}
-		r.tables.Put(row.ID, segment.ForReading(b),
-			int64(512+len(b.Chunks)*segment.ChunkEntryBytes+len(b.StoredEnds)*8+len(b.TxnIndex)))
-		return nil
-	})
+	wait, err := r.tableGets.start(row.ID, func(ctx context.Context) error { return r.loadTables(ctx, row) })
 	return nil, wait, err
+}
+
+// loadTables brings the tables of row's chunks and blocks into memory.
+func (r *Reader) loadTables(ctx context.Context, row *metadata.RemoteSegment) error {
+	b, err := r.fetchBundle(ctx, r.store, row, segment.FetchForReading)
+
+	// The bytes of the segment can stand in for a lost index. They do not tell which
+	// transactions were aborted, so a segment with such transactions needs its index.
+	if errors.Is(err, objstore.ErrNotFound) && !row.HasTxnIndex && !segment.IsWithdrawn(row) {
+		b, err = r.tableOfBytes(row, err)
+	}
+	if err != nil {
+		return r.failed(row, err)
+	}
+
+	const fixedBytes, entryBytes = 512, segment.ChunkEntryBytes + 8
+	if row.LogBytes > segment.MaxBlockBytes {
+		r.blockTables.Put(row.ID, segment.BlockTable(b), int64(fixedBytes+len(b.Blocks)*entryBytes))
+	}
+	r.tables.Put(row.ID, &segment.Bundle{Chunks: b.Chunks, StoredEnds: b.StoredEnds, TxnIndex: b.TxnIndex},
+		int64(fixedBytes+len(b.Chunks)*entryBytes+len(b.TxnIndex)))
+	return nil
 }
 
 // chunk returns the bytes of p's chunk.

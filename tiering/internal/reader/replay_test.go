@@ -96,12 +96,13 @@ func TestASlowConsumerGetsASmallWindow(t *testing.T) {
 	})
 }
 
-// TestSeeks: a seek takes little more than one request, a straggler is not waited for, and nothing
+// TestSeeksWithoutBlocks: a seek takes little more than one request, a straggler is not waited for, and nothing
 // is read ahead.
-func TestSeeks(t *testing.T) {
+func TestSeeksWithoutBlocks(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		s := newSim(t, 128<<20, simChunks)
+		s.lacksBlocks = true
 		s.seek(0)
 		var times []time.Duration
 		for i := range int64(20) {
@@ -125,6 +126,7 @@ func TestASlowBodyIsResumed(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		s := newSim(t, 0, simChunks)
+		s.lacksBlocks = true
 		s.speed = func(n int64) (time.Duration, float64) {
 			if n == 12 {
 				return simLatency, 2e6
@@ -144,6 +146,7 @@ func TestHedgesAreBounded(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		s := newSim(t, 0, simChunks)
+		s.lacksBlocks = true
 		s.seek(0)
 		s.speed = func(int64) (time.Duration, float64) { return time.Second, simBandwidth }
 		s.gets.Store(0)

@@ -13,7 +13,7 @@ import (
 func (r *Reader) collect(p *Place, e *entry, at, maxBytes int, upTo int64, by class) (s commitlog.Slice, left int,
 	wait <-chan struct{}) {
 	if !r.chunks.pin(e, by) {
-		return r.collectCopy(e, at, maxBytes, upTo)
+		return r.collectCopy(p, e, at, maxBytes, upTo)
 	}
 
 	pinned := []*entry{e}
@@ -21,9 +21,9 @@ func (r *Reader) collect(p *Place, e *entry, at, maxBytes int, upTo int64, by cl
 		var isFinished bool
 		left, isFinished = gather(&s, data, maxBytes-s.Bytes, upTo)
 		if isFinished {
-			r.chunks.finished(e.key)
+			r.finish(p, left)
 		}
-		if left > 0 || s.Bytes >= maxBytes {
+		if left > 0 || s.Bytes >= maxBytes || p.isBlock {
 			break
 		}
 
@@ -46,7 +46,7 @@ func (r *Reader) collect(p *Place, e *entry, at, maxBytes int, upTo int64, by cl
 }
 
 // collectCopy is collect for a chunk that must stay free to be evicted.
-func (r *Reader) collectCopy(e *entry, at, maxBytes int, upTo int64) (s commitlog.Slice, left int,
+func (r *Reader) collectCopy(p *Place, e *entry, at, maxBytes int, upTo int64) (s commitlog.Slice, left int,
 	wait <-chan struct{}) {
 	data := e.data[at:]
 	first, _, _ := record.Split(data)
@@ -57,11 +57,19 @@ func (r *Reader) collectCopy(e *entry, at, maxBytes int, upTo int64) (s commitlo
 
 	left, isFinished := gather(&s, data, size, upTo)
 	if isFinished {
-		r.chunks.finished(e.key)
+		r.finish(p, left)
 	}
 	s.Pieces[0].Mem = bytes.Clone(s.Pieces[0].Mem)
 	s.OnRelease(func() { r.chunks.releaseCopy(size) })
 	return s, left, nil
+}
+
+// finish notes that a consumer needs no more of p's chunk, of which left bytes remain. A block stays if the consumer
+// goes on in the same chunk, so that it is not downloaded again with that.
+func (r *Reader) finish(p *Place, left int) {
+	if !p.isInner || left > 0 {
+		r.chunks.finished(p.key())
+	}
 }
 
 // gather adds the batches of data that are below upTo to s, but no more than maxBytes: the last one

@@ -12,7 +12,7 @@ import (
 const maxSearches = 1 << 14
 
 // A searchCache has the results of searches by time in single segments. Segments never change, so these stay true. A
-// search costs a whole chunk for one offset, and engines repeat theirs for every query. It is safe for concurrent use.
+// search costs a download for one offset, and engines repeat theirs for every query. It is safe for concurrent use.
 type searchCache struct {
 	*lru.Cache[searchKey, searchResult]
 }

@@ -48,11 +48,30 @@ func generate(p []byte, at int64) {
 	}
 }
 
-var simCRCs = sync.OnceValue(func() (crcs [simChunks]uint32) {
-	data := make([]byte, chunkBytes)
-	for i := range crcs {
-		generate(data, int64(i)*chunkBytes)
-		crcs[i] = crc32.Checksum(data, objstore.Castagnoli)
+const (
+	blockBatches = 55
+	chunkBlocks  = 5
+)
+
+var blockBytes = int64(blockBatches * len(simBatch))
+
+// simBlocks are those of a partition in one segment.
+var simBlocks = sync.OnceValue(func() (blocks []segment.Chunk) {
+	buf := make([]byte, blockBytes)
+	for offset := int64(0); offset < simChunks*chunkBatches; {
+		batches := min(blockBatches, chunkBatches-offset%chunkBatches)
+		data, at := buf[:batches*int64(len(simBatch))], offset*int64(len(simBatch))
+		generate(data, at)
+		blocks = append(blocks, segment.Chunk{Position: commitlog.Position(at), Length: int32(len(data)),
+			FirstOffset: offset, MaxTimestamp: 1000, CRC32C: crc32.Checksum(data, objstore.Castagnoli)})
+		offset += batches
+	}
+	return blocks
+})
+
+var simCRCs = sync.OnceValue(func() (crcs []uint32) {
+	for blocks := range slices.Chunk(simBlocks(), chunkBlocks) {
+		crcs = append(crcs, segment.JoinedCRC(blocks))
 	}
 	return crcs
 })
@@ -63,6 +82,7 @@ type sim struct {
 	t             *testing.T
 	r             *Reader
 	segmentChunks int64
+	lacksBlocks   bool // as the segments of releases up to 0.5.0
 	// speed is that of the nth GET.
 	speed func(n int64) (latency time.Duration, bandwidth float64)
 
@@ -95,6 +115,13 @@ func (s *sim) LiveSegments(_ context.Context, tp metadata.TopicPartition, from i
 		for i := range s.segmentChunks {
 			b.Chunks = append(b.Chunks, segment.Chunk{Position: commitlog.Position(i * chunkBytes), MaxTimestamp: 1000,
 				Length: int32(chunkBytes), FirstOffset: (first + i) * chunkBatches, CRC32C: simCRCs()[first+i]})
+		}
+		for _, block := range simBlocks()[first*chunkBlocks:][:s.segmentChunks*chunkBlocks] {
+			block.Position -= commitlog.Position(first * chunkBytes)
+			b.Blocks = append(b.Blocks, block)
+		}
+		if s.lacksBlocks {
+			b.Blocks = nil
 		}
 		idx := b.Encode()
 		b.Segment.IdxBytes = int64(len(idx))

@@ -77,5 +77,9 @@ func Build(src Source) (*Built, error) {
 	row.MaxTimestamp = b.Sum.MaxTimestamp
 	row.HasTxnIndex = len(b.TxnIndex) > 0
 	b.Chunks = b.Sum.Chunks
+	b.Blocks = nil
+	if len(b.Sum.blocks) > len(b.Chunks) {
+		b.Blocks = b.Sum.blocks
+	}
 	return b, nil
 }

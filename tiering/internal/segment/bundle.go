@@ -1,7 +1,6 @@
 package segment
 
 import (
-	"bytes"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -49,6 +48,10 @@ type Bundle struct {
 	// checksum of that object. nil: the object is not compressed.
 	StoredEnds   []int64
 	StoredCRC32C uint32
+	// Blocks divide the chunks (blocks.go), and BlockEnds is for them what StoredEnds is for these. nil: only whole
+	// chunks can be read.
+	Blocks    []Chunk
+	BlockEnds []int64
 	// FormerName is the name that the topic had at its deletion, if Topic is hidden. A broker's Publisher
 	// sets it. Only Describe reads it, so it does not pass to a bundle that is made from this one.
 	FormerName string
@@ -105,6 +108,7 @@ const (
 	sectionFormerName
 	sectionUndecided
 	sectionCompactedTo
+	sectionBlocks
 )
 
 type section struct {
@@ -141,6 +145,9 @@ func (b *Bundle) parts() ([]part, uint32) {
 	bodies = append(bodies, part{sectionEpochs, encodeEpochs(b.LeaderEpochs)})
 	if b.Lineage != nil {
 		bodies = append(bodies, part{sectionLineage, b.Lineage.encode()})
+	}
+	if b.Blocks != nil {
+		bodies = append(bodies, part{sectionBlocks, b.encodeBlocks()})
 	}
 	bodies = append(bodies, part{sectionIndex, b.Index}, part{sectionTimeIndex, b.TimeIndex},
 		part{sectionProducers, b.Producers})
@@ -247,6 +254,7 @@ func Decode(data []byte) (*Bundle, error) {
 		return nil, err
 	}
 
+	var blocks []byte
 	for _, s := range sections {
 		body, err := sectionOf(data, s)
 		if err != nil {
@@ -281,6 +289,8 @@ func Decode(data []byte) (*Bundle, error) {
 			b.Segment.CompactedTo, err = decodeCompactedTo(body)
 		case sectionLineage:
 			b.Lineage, err = decodeLineage(body)
+		case sectionBlocks:
+			blocks = body
 		}
 
 		if err != nil {
@@ -292,13 +302,15 @@ func Decode(data []byte) (*Bundle, error) {
 	if b.Chunks == nil && b.Segment.LogBytes > 0 {
 		return nil, &BundleError{"chunk table", errShort}
 	}
-	return b.withStored(data, sections)
-}
-
-// ForReading returns what reading the segment takes of b, the chunk table and the transaction
-// index, without keeping the bytes that b was decoded from.
-func ForReading(b *Bundle) *Bundle {
-	return &Bundle{Chunks: b.Chunks, StoredEnds: b.StoredEnds, TxnIndex: bytes.Clone(b.TxnIndex)}
+	b, err = b.withStored(data, sections)
+	if err != nil || blocks == nil {
+		return b, err
+	}
+	err = b.decodeBlocks(blocks)
+	if err != nil {
+		return nil, err
+	}
+	return b, nil
 }
 
 // HeadBytes bounds the head of a bundle, from its first byte to the end of its chunk table, for a

@@ -105,20 +105,16 @@ func TestBundleHead(t *testing.T) {
 	}
 }
 
-// TestForReading: what is kept of a bundle for reading shares no memory with the bytes that it came
-// in, which may be many MiB.
-func TestForReading(t *testing.T) {
+func TestFetchForReading(t *testing.T) {
 	t.Parallel()
 	want := sampleBundle(true)
 	data := want.Encode()
-	b, err := Decode(data)
-	if err != nil {
-		t.Fatal(err)
-	}
-	kept := ForReading(b)
-	clear(data)
+	row := want.Segment
+	row.IdxBytes, row.HasTxnIndex = int64(len(data)), true
+	kept, err := FetchForReading(t.Context(), twoObjects{idx: data}, &row)
+	noError(t, err)
 	if !reflect.DeepEqual(kept.Chunks, want.Chunks) || !bytes.Equal(kept.TxnIndex, want.TxnIndex) {
-		t.Errorf("it went with the bundle: %+v", kept)
+		t.Errorf("got %+v", kept)
 	}
 }
 

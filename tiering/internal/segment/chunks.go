@@ -6,6 +6,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"hash"
 	"hash/crc32"
 	"io"
 	"slices"
@@ -17,7 +18,7 @@ import (
 )
 
 // ChunkTarget is the size (bytes) at which a chunk ends, at the next batch: one GET, one checksum,
-// one cache entry. Smaller wastes requests, larger wastes bytes on a reader that wants one batch.
+// one cache entry. Smaller wastes requests, larger wastes the memory that each consumer needs.
 const ChunkTarget = 4 << 20
 
 // A Chunk is a run of whole batches of a segment: [Position, Position+Length) of its bytes, as they
@@ -44,7 +45,9 @@ type Summary struct {
 	// StoredEnds is that of Bundle, if the bytes were read from a compressed object.
 	StoredEnds []int64
 
-	recompressed bool // some batch is: see isRecompressed
+	blocks       []Chunk
+	blockEnds    []int64 // as StoredEnds
+	recompressed bool    // some batch is: see isRecompressed
 	records      int64
 }
 
@@ -71,7 +74,7 @@ func summarize(log io.ReaderAt, segment commitlog.SegmentInfo, epochs []commitlo
 	in := bufio.NewReaderSize(io.NewSectionReader(log, 0, segment.Bytes), 256<<10)
 	header := make([]byte, record.HeaderSize)
 
-	// The bytes are read once for two checksums: of the chunk and of the batch.
+	// The bytes are read once for two checksums: of the block and of the batch.
 	part := crc32.New(objstore.Castagnoli)
 	own := crc32.New(objstore.Castagnoli)
 	all := io.MultiWriter(part, own)
@@ -80,6 +83,7 @@ func summarize(log io.ReaderAt, segment commitlog.SegmentInfo, epochs []commitlo
 		all = io.MultiWriter(all, &current)
 	}
 
+	var chunkStart commitlog.Position
 	for at := commitlog.Position(0); at < size; {
 		if _, err := io.ReadFull(in, header); err != nil {
 			return Summary{}, fmt.Errorf("batch header at %d of %d: %w", at, size, err)
@@ -96,18 +100,21 @@ func summarize(log io.ReaderAt, segment commitlog.SegmentInfo, epochs []commitlo
 		s.recompressed = s.recompressed || isRecompressed(batch)
 		next = batch.LastOffset() + 1
 
-		// A chunk that has reached its size ends before this batch.
-		if n := len(s.Chunks); n == 0 || s.Chunks[n-1].Length >= ChunkTarget {
-			s.endChunk(part)
-			s.Chunks = append(s.Chunks, Chunk{Position: at, FirstOffset: batch.BaseOffset(), MaxTimestamp: -1})
+		// A chunk that has reached its size ends before this batch, and so does a block that has no room for it.
+		if at-chunkStart >= ChunkTarget {
+			chunkStart = at
 		}
-		c := &s.Chunks[len(s.Chunks)-1]
+		if at == chunkStart || int64(s.blocks[len(s.blocks)-1].Length)+length > MaxBlockBytes {
+			s.endBlock(part)
+			s.blocks = append(s.blocks, Chunk{Position: at, FirstOffset: batch.BaseOffset(), MaxTimestamp: -1})
+		}
+		c := &s.blocks[len(s.blocks)-1]
 		if n := len(s.Epochs); n == 0 || s.Epochs[n-1].Epoch != batch.LeaderEpoch() {
 			s.Epochs = append(s.Epochs, commitlog.EpochEntry{Epoch: batch.LeaderEpoch(),
 				StartOffset: batch.BaseOffset()})
 		}
 
-		// The batch's CRC covers its header in part, that of the chunk covers all of it.
+		// The batch's CRC covers its header in part, that of the block covers all of it.
 		part.Write(header) // hashes do not fail
 		own.Reset()
 		own.Write(header[record.ChecksummedFrom:])
@@ -131,7 +138,8 @@ func summarize(log io.ReaderAt, segment commitlog.SegmentInfo, epochs []commitlo
 		at = at.Add(length)
 	}
 
-	s.endChunk(part)
+	s.endBlock(part)
+	s.Chunks = joinBlocks(s.blocks)
 	for _, c := range s.Chunks {
 		s.MaxTimestamp = max(s.MaxTimestamp, c.MaxTimestamp)
 	}
@@ -170,13 +178,10 @@ func inPlace(b record.Batch, next, end int64, epochs []commitlog.EpochEntry) err
 	return nil
 }
 
-// endChunk gives the last chunk its checksum.
-func (s *Summary) endChunk(sum interface {
-	Sum32() uint32
-	Reset()
-}) {
-	if n := len(s.Chunks); n > 0 {
-		s.Chunks[n-1].CRC32C = sum.Sum32()
+// endBlock gives the last block its checksum.
+func (s *Summary) endBlock(sum hash.Hash32) {
+	if n := len(s.blocks); n > 0 {
+		s.blocks[n-1].CRC32C = sum.Sum32()
 	}
 	sum.Reset()
 }

@@ -51,8 +51,8 @@ func (b *Built) Compress(ctx context.Context, scratch Scratch) (object *Spool, e
 	var frame []byte
 	var storedCRC, contentCRC uint32
 	buf := make([]byte, min(size, maxFrameBytes))
-	for _, c := range b.Chunks {
-		// Frames of equal size: a chunk is a little over 4 MiB, and a small last frame would compress badly.
+	for _, c := range b.units() {
+		// Frames of equal size: a small last one would compress badly.
 		at, end := int64(c.Position), int64(c.end())
 		for left := (end - at + maxFrameBytes - 1) / maxFrameBytes; left > 0; left-- {
 			content := buf[:(end-at)/left]
@@ -81,7 +81,7 @@ func (b *Built) Compress(ctx context.Context, scratch Scratch) (object *Spool, e
 	if !pays(out.size, size) {
 		return nil, nil
 	}
-	b.StoredEnds, b.StoredCRC32C, b.Segment.StoredBytes = ends, storedCRC, out.size
+	b.setStored(ends, storedCRC)
 	return out, nil
 }
 

@@ -126,17 +126,25 @@ func checkReads(t *testing.T, b *Built, log []byte, form func(*testing.T, *Built
 		noError(t, errors.Join(readFullAt(at, data[half:], half), readFullAt(at, data[:half], 0)))
 		got["backwards"] = data
 
-		table, err := FetchTable(ctx, bucket, row)
+		table, err := FetchForReading(ctx, bucket, row)
 		noError(t, err)
 		sum, err := SummarizeBytes(ctx, bucket, row)
 		noError(t, err)
-		for how, table := range map[string]*Bundle{"chunks": ForReading(table),
+		for how, table := range map[string]*Bundle{"chunks": table,
 			"without the index": {Chunks: sum.Chunks, StoredEnds: sum.StoredEnds}} {
 			for i := range table.Chunks {
 				chunk, err := FetchChunk(ctx, bucket, table, row, i)
 				noError(t, err)
 				got[how] = append(got[how], chunk...)
 			}
+		}
+		for i := range table.Blocks {
+			block, err := FetchChunk(ctx, bucket, BlockTable(table), row, i)
+			noError(t, err)
+			got["blocks"] = append(got["blocks"], block...)
+		}
+		if IsPart(row) {
+			got["blocks"] = append(got["blocks"], want[table.Chunks[len(table.Chunks)-1].Position:]...)
 		}
 		for how, data := range got {
 			if !bytes.Equal(data, want) {

@@ -6,17 +6,22 @@ import "hash/crc32"
 // theirs: that of the first, times x to the power of the bits of the second, plus that of the
 // second. In the form of package crc32, the highest bit is the coefficient of x⁰.
 
+// bytePowers has what each bit of a length in bytes stands for: x⁸, and then the square of the one before.
+var bytePowers = func() (powers [31]uint32) {
+	powers[0] = 1 << (31 - 8)
+	for i := 1; i < len(powers); i++ {
+		powers[i] = multiplyCRC(powers[i-1], powers[i-1])
+	}
+	return powers
+}()
+
 // JoinedCRC returns the CRC-32C of the bytes of chunks, which follow each other.
 func JoinedCRC(chunks []Chunk) (crc uint32) {
-	const xToThe8 = 1 << (31 - 8)
 	for i := range chunks {
-		// Each bit of the length stands for a power of x⁸, which is the square of the one before.
-		power := uint32(xToThe8)
-		for length := chunks[i].Length; length > 0; length >>= 1 {
+		for bit, length := 0, chunks[i].Length; length > 0; bit, length = bit+1, length>>1 {
 			if length&1 == 1 {
-				crc = multiplyCRC(crc, power)
+				crc = multiplyCRC(crc, bytePowers[bit])
 			}
-			power = multiplyCRC(power, power)
 		}
 		crc ^= chunks[i].CRC32C
 	}

@@ -20,8 +20,8 @@ const (
 	MinDeferredBytes = 1 << 20
 	// firstFrameShare is the part of a segment that is compressed, up to maxFrameBytes.
 	firstFrameShare = 128
-	// maxBlockBytes is the limit of a zstd block. A raw frame has one block.
-	maxBlockBytes = 128 << 10
+	// maxRawBytes is the limit of a zstd block. A raw frame has one block.
+	maxRawBytes = 128 << 10
 	// rawFrameMagic is zstd's magic number, and the descriptor of a single segment with a size of four bytes.
 	rawFrameMagic = "\x28\xb5\x2f\xfd\xa0"
 )
@@ -40,7 +40,7 @@ func (b *Built) DeferCompression(ctx context.Context) (io.ReaderAt, error) {
 		return nil, nil
 	}
 
-	first := make([]byte, min(size/firstFrameShare, maxFrameBytes))
+	first := make([]byte, min(size/firstFrameShare, maxFrameBytes, int64(b.units()[0].Length)))
 	if err := readFullAt(b.Log, first, 0); err != nil {
 		return nil, err
 	}
@@ -57,10 +57,10 @@ func (b *Built) DeferCompression(ctx context.Context) (io.ReaderAt, error) {
 	object.add(frame, 0, nil)
 
 	var ends []int64
-	at, buf := int64(len(first)), make([]byte, maxBlockBytes)
-	for _, c := range b.Chunks {
+	at, buf := int64(len(first)), make([]byte, maxRawBytes)
+	for _, c := range b.units() {
 		for end := int64(c.end()); at < end; {
-			content := buf[:min(end-at, maxBlockBytes)]
+			content := buf[:min(end-at, maxRawBytes)]
 			if err := cmp.Or(ctx.Err(), readFullAt(b.Log, content, at)); err != nil {
 				return nil, err
 			}
@@ -76,7 +76,7 @@ func (b *Built) DeferCompression(ctx context.Context) (io.ReaderAt, error) {
 	if object.size > size { // no bundle may say that
 		return nil, nil
 	}
-	b.StoredEnds, b.StoredCRC32C, b.Segment.StoredBytes = ends, object.storedCRC, object.size
+	b.setStored(ends, object.storedCRC)
 	return object, nil
 }
 

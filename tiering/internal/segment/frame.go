@@ -14,7 +14,7 @@ import (
 	"varve/internal/bucket/objstore"
 )
 
-// A compressed .log object is a sequence of zstd frames, none of which spans two chunks. Before each
+// A compressed .log object is a sequence of zstd frames, none of which spans two blocks. Before each
 // stands a header with its sizes and its checksum, so that the object can be read without its bundle.
 // To the zstd program the header is a skippable frame. docs/internals/format/segment-object.md is the format.
 const (

@@ -26,7 +26,7 @@ func IsPart(row *metadata.RemoteSegment) bool {
 }
 
 // of returns what row has of the bundle b, which describes its objects. The local indexes, and the
-// state of producers, are those at the end of the object: a part has none.
+// state of producers, are those at the end of the object: a part has none, and no blocks.
 func (b *Bundle) of(row *metadata.RemoteSegment) (*Bundle, error) {
 	if !IsPart(row) {
 		return b, nil
@@ -82,7 +82,7 @@ func (b *Bundle) describes(row *metadata.RemoteSegment, s Summary) bool {
 			ends[n] = min(ends[n], s.StoredEnds[n])
 		}
 	}
-	return slices.Equal(listed, found) && slices.Equal(ends, s.StoredEnds)
+	return slices.Equal(listed, found) && slices.Equal(ends, s.StoredEnds) && b.hasBlocksOf(s)
 }
 
 // SettleTime gives the last chunk of a part its exact MaxTimestamp, for which it reads that chunk.

@@ -19,7 +19,7 @@ func (b *Bundle) ObjectCRC32C() uint32 {
 
 // ClearStorage has b describe an object that is not compressed, in the bucket's default class.
 func ClearStorage(b *Bundle) {
-	b.StoredEnds, b.StoredCRC32C = nil, 0
+	b.StoredEnds, b.BlockEnds, b.StoredCRC32C = nil, nil, 0
 	b.Segment.StoredBytes, b.Segment.StorageClass = 0, ""
 }
 

@@ -40,6 +40,7 @@ func summarizeObject(body io.Reader, row *metadata.RemoteSegment, visit func(rec
 		return Summary{}, &objstore.ObjectError{Op: "get", Key: LogKey(row), Err: err}
 	}
 	s.StoredEnds = log.storedEnds(s.Chunks)
+	s.blockEnds = log.storedEnds(s.blocks)
 	return s, nil
 }
 
