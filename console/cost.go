@@ -15,6 +15,7 @@ type costPage struct {
 	Now, Later cost.Point
 	Rows       []cost.Row
 	Savings    []cost.SavingRow // of Rows
+	Replayed   []cost.Row       // those of Rows with a Replay
 	Pager      pager
 	Settings   []string
 }
@@ -40,6 +41,9 @@ func (v *visit) cost() error {
 	shown := map[string]bool{}
 	for _, row := range page.Rows {
 		shown[row.Topic] = true
+		if row.Replay != nil {
+			page.Replayed = append(page.Replayed, row)
+		}
 	}
 	for _, saving := range report.Savings {
 		if shown[saving.Topic] {

@@ -149,6 +149,7 @@ func (c *costing) addTopics(ctx context.Context, topics []*metadata.Topic, chang
 	slices.SortFunc(topics, func(a, b *metadata.Topic) int { return cmp.Compare(size(b), size(a)) })
 	for _, t := range topics {
 		account := c.account(t.ID.String(), c.cohorts[t.ID]...)
+		account.Replay = c.counts.Replay(t.ID.String())
 		account.Settings = c.settingsOf(t, nil)
 		account.Compacts = c.settings.Topic(t.Configs).CompactsInBucket()
 		if account.Settings != nil && c.image.CheckLevel(feature.CompressedSegments) != nil {

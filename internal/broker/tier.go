@@ -91,7 +91,7 @@ func (b *broker) wireTier(ctx context.Context, self metadata.BrokerID, node *mem
 
 	// A cluster without a bucket has retention all the same.
 	b.tier = tiering.New(tiering.Config{Self: self, ClusterID: b.cluster, Owner: b.owner, Bucket: bucket,
-		Manifest: b.store, Ledger: b.store, Now: b.clock.Now,
+		Manifest: b.store, Ledger: b.store, Now: b.clock.Now, Meter: b.meter,
 		Memory: &b.memory, Hub: &b.replication, Commits: b.commits, Disk: b.disks.Ledger(),
 		TaskInterval: b.cfg.TierTaskInterval, RetentionInterval: b.cfg.RetentionCheckInterval,
 		Incarnations: func(ctx context.Context) (func(uuid.UUID) (int, bool), error) {

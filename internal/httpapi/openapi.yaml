@@ -899,8 +899,8 @@ components:
           type: array
           items:
             type: object
-            required: [kind, topic, classes, bytes, uncompressed_bytes, removed_bytes, requests, storage_price,
-              request_price, price_a_month, price_in_a_year]
+            required: [kind, topic, classes, bytes, uncompressed_bytes, removed_bytes, requests, replay,
+              storage_price, request_price, price_a_month, price_in_a_year]
             properties:
               kind: {type: string, description: "topic, deleted, tails, backups, schemas, tables or other"}
               topic: {type: string}
@@ -916,6 +916,16 @@ components:
                   puts: {type: integer}
                   gets: {type: integer}
                   read_bytes: {type: integer}
+              replay:
+                type: [object, "null"]
+                description: >-
+                  What brokers have downloaded for a topic's readers, and served from that, in request_seconds and
+                  without the bucket's compression. Null if no broker has counted any.
+                required: [downloaded_bytes, served_bytes, downloaded_per_served]
+                properties:
+                  downloaded_bytes: {type: integer}
+                  served_bytes: {type: integer}
+                  downloaded_per_served: {type: [number, "null"], description: Null if nothing was served.}
               storage_price: {type: [number, "null"]}
               request_price: {type: [number, "null"]}
               price_a_month: {type: [number, "null"]}

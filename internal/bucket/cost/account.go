@@ -67,6 +67,7 @@ type Account struct {
 	// IndexRequests are further ones, for objects that are always in Standard.
 	IndexRequests Requests
 	Period        time.Duration // in which the requests were made; 0: they are unknown
+	Replay        *Replay       // in Period; nil: none was counted
 	// Settings is nil if the live cohorts neither grow nor expire, as those of a compacted topic.
 	Settings *Settings
 	// Compacts says that passes keep replacing the objects. So they get no older, and the held inputs recur.

@@ -78,7 +78,7 @@ func (r *Report) Print(out io.Writer) error {
 			row.Verdict())
 	}
 
-	for _, table := range []textfmt.Table{rows, trend, savings, paths} {
+	for _, table := range []textfmt.Table{rows, trend, savings, r.replayTable(), paths} {
 		if len(table.Rows) == 0 {
 			continue
 		}

@@ -41,6 +41,7 @@ type Row struct {
 	UncompressedBytes *int64    `json:"uncompressed_bytes"`
 	RemovedBytes      int64     `json:"removed_bytes"` // the part of Bytes that stays for undelete and forks
 	Requests          *Requests `json:"requests"`
+	Replay            *Replay   `json:"replay"`
 	StoragePrice      *float64  `json:"storage_price"`
 	RequestPrice      *float64  `json:"request_price"`
 	Price             *float64  `json:"price_a_month"`
@@ -124,6 +125,10 @@ func (r *Report) Add(kind, topic string, a Account) {
 		Price: known[float64](now.Total()), PriceInAYear: known[float64](bills[Months].Total())}
 	if a.Period > 0 {
 		row.Requests = new(a.Requests.Plus(a.IndexRequests))
+	}
+	if a.Replay != nil {
+		row.Replay = a.Replay
+		r.Note(replayNote)
 	}
 	var uncompressed float64
 	for _, c := range a.Cohorts {

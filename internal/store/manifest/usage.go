@@ -16,7 +16,7 @@ import (
 const thisWeek = `date_trunc('week', now() AT TIME ZONE 'UTC')::date`
 
 // AddBucketRequests adds a broker's counts to those of this week, and deletes those from before the
-// last. Two rows a topic keep backups small.
+// last. Few rows a topic keep backups small.
 func (s *Store) AddBucketRequests(ctx context.Context, counts cost.Counts) error {
 	accounts := slices.Sorted(maps.Keys(counts.ByAccount)) // all brokers lock rows in this order
 	var puts, gets, read []int64

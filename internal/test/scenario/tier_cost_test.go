@@ -52,8 +52,9 @@ func TestTierCost(t *testing.T) {
 	mustSay(t, "has these records", r.as("admin", "topic fork orders copy --offset 0:1")...) // which uploads them
 	im, err := r.store.Snapshot(t.Context())
 	r.must(err)
-	counts := cost.Counts{Period: 3 * 24 * time.Hour,
-		ByAccount: map[string]cost.Requests{im.ByName["orders"].ID.String(): {Puts: 1e6}}}
+	id := im.ByName["orders"].ID.String()
+	counts := cost.Counts{Period: 3 * 24 * time.Hour, ByAccount: map[string]cost.Requests{id: {Puts: 1e6},
+		cost.DownloadedAccount(id): {ReadBytes: 17 << 30}, cost.ServedAccount(id): {ReadBytes: 4 << 30}}}
 	r.must(r.store.AddBucketRequests(t.Context(), counts))
 	testpg.Exec(t, r.database, `UPDATE bucket_requests SET week = week - 14`) // too old to count
 	r.must(r.store.AddBucketRequests(t.Context(), counts))
@@ -79,7 +80,7 @@ func TestTierCost(t *testing.T) {
 	mustRefuse(t, "is not estimated", r.as("admin", "tier cost --set segment.ms=1")...)
 	mustRefuse(t, "there is no topic", r.as("admin", "tier cost missing")...)
 	r.logIn("admin", "127.0.0.1").see("cost?setting=retention.ms&value=1d", http.StatusOK, "retention.ms=86400000",
-		"(backups)", "Month 12")
+		"(backups)", "Month 12", "34.0 GiB", "8.0 GiB", "4.25")
 	r.logIn("admin", "127.0.0.1").see("cost?setting=varve.replication.path&value=bucket", http.StatusOK,
 		"Replication between zones")
 

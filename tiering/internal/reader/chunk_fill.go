@@ -139,7 +139,9 @@ func (r *Reader) readStored(ctx context.Context, row *metadata.RemoteSegment, of
 	return nil
 }
 
+// decode returns the checked batches in the downloaded bytes of a chunk or a block.
 func (r *Reader) decode(p Place, stored []byte) ([]byte, error) {
+	r.host.CountDownload(p.Row().TopicPartition, int(p.chunk().Length))
 	data, err := segment.DecodeChunk(p.Table, p.Row(), p.Chunk, stored)
 	if err != nil {
 		r.metrics.corrupt.Inc()

@@ -94,6 +94,7 @@ type Host interface {
 	BoundsOf(tp metadata.TopicPartition) manifest.LocalBounds
 	IsRestorePending() bool
 	CountRead(tp metadata.TopicPartition, bytes int)
+	CountDownload(tp metadata.TopicPartition, uncompressedBytes int)
 	CountFailedRead(tp metadata.TopicPartition)
 }
 
@@ -105,6 +106,8 @@ func (noHost) TopicName(tp metadata.TopicPartition) string { return tp.TopicID.S
 func (noHost) IsRestorePending() bool { return false }
 
 func (noHost) CountRead(metadata.TopicPartition, int) {}
+
+func (noHost) CountDownload(metadata.TopicPartition, int) {}
 
 func (noHost) CountFailedRead(metadata.TopicPartition) {}
 

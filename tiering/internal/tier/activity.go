@@ -6,6 +6,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"varve/internal/bucket/cost"
 	"varve/metadata"
 	"varve/tiering/internal/manifest"
 )
@@ -78,6 +79,18 @@ func (a *activities) Snapshot() (byTopic map[metadata.TopicID]Activity, total Ac
 // CountRead counts a read of so many bytes from the segments of tp.
 func (s *State) CountRead(tp metadata.TopicPartition, bytes int) {
 	s.Metrics.Activities.Add(tp, Activity{Reads: 1, ReadBytes: int64(bytes)})
+	s.meterBytes(cost.ServedAccount(tp.TopicID.String()), bytes)
+}
+
+// CountDownload counts a chunk of tp that was read from the bucket for a consumer or a search.
+func (s *State) CountDownload(tp metadata.TopicPartition, uncompressedBytes int) {
+	s.meterBytes(cost.DownloadedAccount(tp.TopicID.String()), uncompressedBytes)
+}
+
+func (s *State) meterBytes(account string, bytes int) {
+	if s.Config.Meter != nil && bytes > 0 {
+		s.Config.Meter.Add(account, cost.Requests{ReadBytes: int64(bytes)})
+	}
 }
 
 // CountFailedRead counts a read of tp that the bucket or the manifest has failed.

@@ -10,6 +10,7 @@ import (
 
 	"varve/internal/base/memory"
 	"varve/internal/base/reserve"
+	"varve/internal/bucket/cost"
 	"varve/internal/bucket/objstore"
 	"varve/internal/replication/bucketpath"
 	"varve/internal/replication/commits"
@@ -115,6 +116,8 @@ type Config struct {
 	Converted func(context.Context, metadata.TopicPartition) (table.Converted, error)
 	// Commits has the commit records that tail objects are to carry. nil: there are none.
 	Commits *commits.Queue
+	// Meter gets the bytes that a Reader downloads and serves, for the cost report. nil: they are not reported.
+	Meter *cost.Meter
 }
 
 const (
