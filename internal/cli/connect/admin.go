@@ -62,10 +62,11 @@ func (c *Cluster) AdminAPI(ctx context.Context) (Admin, error) {
 	return Admin{Cluster: c, broker: kafkaclient.WithAdminURL(cfg, a.value)}, nil
 }
 
-// Do runs an operation, and discards its text.
+// Do runs an operation, and discards its text. Who retries it must end at ErrPostgresMoved.
 func Do[Req, Res any](ctx context.Context, a Admin, op httpapi.Operation[Req, Res], req Req) (result Res, err error) {
 	if a.IsLocal() {
-		return op.Run(ctx, a.service, admin.Superuser{}, req, func(admin.Event) {})
+		result, err = op.Run(ctx, a.service, admin.Superuser{}, req, func(admin.Event) {})
+		return result, a.Cluster.explainOutage(ctx, err)
 	}
 	err = op.Call(ctx, a.broker, req, func(string) {}, &result)
 	return result, err

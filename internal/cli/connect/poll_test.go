@@ -21,3 +21,16 @@ func TestPollOutlastsErrors(t *testing.T) {
 		t.Errorf("%v: %s", err, out.String())
 	}
 }
+
+func TestPollEndsWhenPostgresHasMoved(t *testing.T) {
+	t.Parallel()
+	var out strings.Builder
+	calls := 0
+	err := Poll(t.Context(), &out, func(context.Context) (string, bool, error) {
+		calls++
+		return "", calls > 1, ErrPostgresMoved
+	})
+	if !errors.Is(err, ErrPostgresMoved) || calls != 1 || out.Len() > 0 {
+		t.Errorf("%v after %d calls: %s", err, calls, out.String())
+	}
+}

@@ -252,7 +252,7 @@ func describeEstimate(e *erase.Estimate) string {
 }
 
 // await returns the receipt when an erasure has ended, or the time of --timeout is over. With
-// --config it outlasts an outage of Postgres, as the brokers do.
+// --config it outlasts an outage of Postgres, as the brokers do, unless the file names another one by then.
 func (e *eraseOptions) await(ctx context.Context, ref erase.Ref) (*ShownReceipt, error) {
 	interval := erasureBrokerPollInterval
 	if e.admin.IsLocal() {
@@ -272,6 +272,9 @@ func (e *eraseOptions) await(ctx context.Context, ref erase.Ref) (*ShownReceipt,
 			return nil, output.ErrDeclined
 		case ctx.Err() != nil:
 			return nil, errors.New("the brokers go on: " + resume)
+		case errors.Is(err, connect.ErrPostgresMoved) && !e.review.DryRun:
+			return nil, fmt.Errorf("%w. The brokers go on: `varve topic erase %s --receipt %s --config %s` waits for "+
+				"them", connect.ErrPostgresMoved, ref.Topic, ref.ID, textfmt.ShellWord(e.flags.Config))
 		case err != nil && !e.admin.IsLocal() && !e.review.DryRun:
 			return nil, fmt.Errorf("%w. If the brokers go on, %s", err, resume)
 		case err != nil && (!away || late):
