@@ -92,7 +92,7 @@ func textOrBinary(data []byte) (*string, []byte) {
 	return recordjson.TextOrBytes(data)
 }
 
-// An exportWriter writes JSON lines.
+// An exportWriter writes JSON lines. Only whole ones leave its buffer.
 type exportWriter struct {
 	topic    string
 	out      *bufio.Writer
@@ -130,6 +130,13 @@ func (w *exportWriter) writeLine(value any) error {
 	}
 	if line.Len() > maxExportLine { // no import would read it
 		return fmt.Errorf("%w for a line: copy into a topic instead", &textinput.TooLargeError{Limit: maxExportLine})
+	}
+
+	// The buffer would pass on the part of the line that fits, and a failed export would end with that.
+	if line.Len() > w.out.Available() {
+		if err := w.out.Flush(); err != nil {
+			return err
+		}
 	}
 	_, err := line.WriteTo(w.out)
 	return err
