@@ -141,6 +141,7 @@ func (r *Reader) readStored(ctx context.Context, row *metadata.RemoteSegment, of
 
 // decode returns the checked batches in the downloaded bytes of a chunk or a block.
 func (r *Reader) decode(p Place, stored []byte) ([]byte, error) {
+	r.metrics.fetchedUncompressed.Add(float64(p.chunk().Length))
 	r.host.CountDownload(p.Row().TopicPartition, int(p.chunk().Length))
 	data, err := segment.DecodeChunk(p.Table, p.Row(), p.Chunk, stored)
 	if err != nil {

@@ -4,6 +4,7 @@ import "github.com/prometheus/client_golang/prometheus"
 
 type readMetrics struct {
 	bytes, fetched, hits, diskHits, misses, errors, corrupt prometheus.Counter
+	fetchedUncompressed                                     prometheus.Counter
 }
 
 func newReadMetrics(reg prometheus.Registerer) *readMetrics {
@@ -18,9 +19,12 @@ func newReadMetrics(reg prometheus.Registerer) *readMetrics {
 		misses:   counter("cache_misses_total", "Reads that had to wait for their chunk."),
 		errors:   counter("fetch_errors_total", "Reads from the bucket or the manifest that failed."),
 		corrupt:  counter("corrupt_chunks_total", "Chunks whose bytes did not have their checksum."),
+
+		fetchedUncompressed: counter("fetch_uncompressed_bytes_total",
+			"Bytes of records in the chunks that were read from the bucket, after decompression."),
 	}
 	if reg != nil {
-		reg.MustRegister(m.bytes, m.fetched, m.hits, m.diskHits, m.misses, m.errors, m.corrupt)
+		reg.MustRegister(m.bytes, m.fetched, m.fetchedUncompressed, m.hits, m.diskHits, m.misses, m.errors, m.corrupt)
 	}
 	return m
 }
