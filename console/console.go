@@ -72,6 +72,9 @@ type Config struct {
 	Registry *registry.Service
 	// OAuth verifies the bearer tokens of the gate's listener. Nil: people log in by password only.
 	OAuth *security.OAuth
+	// TierCacheBytes is this broker's memory for records from the bucket. The others are taken to have as much. With 0,
+	// a page reads all its partitions in step, however many there are.
+	TierCacheBytes int64
 }
 
 // A Console answers the requests below Root. It is safe for concurrent use.

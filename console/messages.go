@@ -1,6 +1,7 @@
 package console
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -59,11 +60,10 @@ func (v *visit) messages() error {
 		return err
 	}
 
+	v.findLocalStarts(r)
 	page.read(v, r)
 	if r.HasRest() {
-		next := withTimes(r, maps.Clone(v.r.Form))
-		next.Set("at", positions(r.Cursors, func(c *records.Cursor) int64 { return c.At }))
-		page.More = "?" + next.Encode()
+		page.More = v.nextAddress(r)
 	}
 	if page.Newest && v.text("at") == "" && v.text("until") == "" {
 		page.Tail = v.tailAddress(r)
@@ -73,6 +73,37 @@ func (v *visit) messages() error {
 	page.Export = v.topicPage("export", view)
 	page.Replay = v.topicPage("replay", view)
 	return v.show("messages", "topics", all[0].Topic, page)
+}
+
+// findLocalStarts tells a reading which records only the bucket has, if that matters to it.
+func (v *visit) findLocalStarts(r *records.Reading) {
+	if !r.MayTakeTurns() {
+		return
+	}
+
+	var partitions []partition
+	for _, c := range r.Cursors {
+		if c.Err == nil {
+			partitions = append(partitions, c.PartitionInfo)
+		}
+	}
+	local := v.listOffsets(partitions, kafkaops.EarliestLocal, false)
+	for _, c := range r.Cursors {
+		c.LocalStart = local.At(c.PartitionName) // if it is unknown, the partition counts as local
+	}
+}
+
+// nextAddress returns the address of the page that continues a reading.
+func (v *visit) nextAddress(r *records.Reading) string {
+	next := withTimes(r, maps.Clone(v.r.Form))
+	next.Set("at", positions(r.Cursors, func(c *records.Cursor) int64 { return c.At }))
+
+	next.Del("times")
+	times := positions(r.Cursors, func(c *records.Cursor) int64 { return cmp.Or(c.NextMillis, unknown) })
+	if times != "" {
+		next.Set("times", times)
+	}
+	return "?" + next.Encode()
 }
 
 // newReading returns a reading of the chosen partitions that goes backward from their ends.
@@ -97,7 +128,7 @@ func (v *visit) newReading(all []partition, page *messagesPage) (*records.Readin
 		return nil, badInput("The filter cannot be read: %v.", err)
 	}
 
-	r := &records.Reading{Backward: true, Config: records.Config{
+	r := &records.Reading{Backward: true, CacheBytes: v.console.cfg.TierCacheBytes, Config: records.Config{
 		Filter:     wanted,
 		Committed:  v.text("uncommitted") == "",
 		SchemaKeys: v.decoder != nil,
@@ -165,7 +196,7 @@ func parsePositions(text string) (map[int32]int64, error) {
 		var number int32
 		var offset int64
 		if _, err := fmt.Sscanf(part, "%d.%d", &number, &offset); err != nil {
-			return nil, badInput("The address is damaged: its field at cannot be read. Open the topic again.")
+			return nil, badInput("The address is damaged: its position cannot be read. Open the topic again.")
 		}
 		all[number] = offset
 	}

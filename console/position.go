@@ -11,9 +11,13 @@ import (
 )
 
 // position moves the cursors to where the address says. The field from has the direction and the
-// beginning, until the end, and at how far earlier pages have come.
+// beginning, until the end, and at and times how far earlier pages have come.
 func (v *visit) position(r *records.Reading, page *messagesPage) error {
 	at, err := parsePositions(v.text("at"))
+	if err != nil {
+		return err
+	}
+	times, err := parsePositions(v.text("times"))
 	if err != nil {
 		return err
 	}
@@ -33,6 +37,7 @@ func (v *visit) position(r *records.Reading, page *messagesPage) error {
 		c.At = unknown
 		if earlier, known := at[c.Partition]; known && c.Err == nil {
 			c.At = min(max(earlier, c.Start), c.End)
+			c.NextMillis = times[c.Partition]
 		} else {
 			fresh = append(fresh, c)
 		}

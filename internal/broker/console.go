@@ -59,6 +59,7 @@ func (b *broker) openConsole(web *httpapi.Guard) error {
 	if b.reader != nil {
 		cfg.Tier = tierFacts{b}
 		cfg.Summaries = b.store
+		cfg.TierCacheBytes = b.memory.HistoryBytes
 	}
 
 	// Without a listener the gate stays closed, and its page says why.

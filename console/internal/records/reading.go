@@ -60,6 +60,8 @@ type Reading struct {
 	IsState bool
 	// Resumes is of the first cursor with more, if an earlier Scan has ended within it. Scan leaves the next one here.
 	Resumes *kafkaops.Resumption
+	// CacheBytes is how much of the bucket a broker keeps in memory; 0: unknown.
+	CacheBytes int64
 
 	times   kafkaops.TimeRange
 	skipper *kafkaops.Skipper // nil: nothing is skipped
@@ -99,6 +101,12 @@ type Cursor struct {
 	kafkaops.PartitionInfo
 	kafkaops.LogRange
 	At int64 // all from here on, or backward all below, is still to be shown
+
+	// LocalStart is the offset below which only the bucket has records. It is needed if MayTakeTurns.
+	LocalStart int64
+	// NextMillis is the time at which the merge needs this partition again; 0: at once. Page leaves it for the next
+	// page, which then need not read the partition to find that out.
+	NextMillis int64
 }
 
 // A pager merges partitions by the times of their records, for one call of Page.
@@ -106,6 +114,9 @@ type pager[M any] struct {
 	*Reading
 	convert func(*kgo.Record) *M
 	buffers []*buffer[M]
+
+	began     time.Time
+	hasPassed bool // a turn has read far without a match, so the page may end without a record
 }
 
 // A buffer is a cursor with what was fetched ahead of it.
@@ -113,6 +124,17 @@ type buffer[M any] struct {
 	*Cursor
 	window int64     // how many offsets the next step back takes
 	ahead  []stop[M] // in the order of the reading
+
+	takesTurns bool  // where only the bucket has the records
+	logBytes   int64 // that were fetched
+}
+
+// position returns where the next step begins.
+func (c *buffer[M]) position() int64 {
+	if len(c.ahead) == 0 {
+		return c.At
+	}
+	return c.ahead[len(c.ahead)-1].next
 }
 
 // A stop is a wanted record, or the end of a stretch without one. Such an end keeps the partitions
@@ -124,11 +146,13 @@ type stop[M any] struct {
 }
 
 // hasMore returns true if a cursor has not reached the end of its partition.
-func (r *Reading) hasMore(c *Cursor) bool {
+func (r *Reading) hasMore(c *Cursor) bool { return r.hasMoreFrom(c, c.At) }
+
+func (r *Reading) hasMoreFrom(c *Cursor, offset int64) bool {
 	if r.Backward {
-		return c.Err == nil && c.At > c.Start
+		return c.Err == nil && offset > c.Start
 	}
-	return c.Err == nil && c.At < c.End
+	return c.Err == nil && offset < c.End
 }
 
 // Page returns a page of records. It returns fewer if the partitions end, or if it has searched for
@@ -137,30 +161,42 @@ func (r *Reading) hasMore(c *Cursor) bool {
 // A record shares the memory of its whole fetch, so Page keeps only what convert makes of it. convert is called
 // concurrently, also for records that the page does not get, and must not return nil.
 func Page[M any](ctx context.Context, r *Reading, convert func(*kgo.Record) *M) []*M {
-	p := &pager[M]{Reading: r, convert: convert}
+	p := &pager[M]{Reading: r, convert: convert, began: time.Now()}
+	inBucket := r.countInBucket()
 	for _, c := range r.Cursors {
-		p.buffers = append(p.buffers, &buffer[M]{Cursor: c, window: int64(1 + recordsPerPage/len(r.Cursors))})
+		b := &buffer[M]{Cursor: c, window: int64(1 + recordsPerPage/len(r.Cursors)),
+			takesTurns: r.exceedsCache(inBucket[c.Leader])}
+		if c.NextMillis != 0 && r.hasMore(c) {
+			b.ahead = []stop[M]{{millis: c.NextMillis, next: c.At}}
+		}
+		p.buffers = append(p.buffers, b)
 	}
-	return p.run(ctx)
+
+	found := p.run(ctx)
+	for _, c := range p.buffers {
+		p.leaveTime(c)
+	}
+	return found
+}
+
+// isSpent reports whether the page has searched for long enough.
+func (r *pager[M]) isSpent() bool {
+	return r.bytes.Load() > readingBytes || time.Since(r.began) > readingTime
 }
 
 func (r *pager[M]) run(ctx context.Context) (found []*M) {
-	began := time.Now()
 	for first := true; len(found) < recordsPerPage; first = false {
 		empty := slices.DeleteFunc(slices.Clone(r.buffers), func(c *buffer[M]) bool {
 			return len(c.ahead) > 0 || !r.hasMore(c.Cursor)
 		})
-		isSpent := r.bytes.Load() > readingBytes || time.Since(began) > readingTime
-		if len(empty) > 0 && isSpent && !first {
+		if len(empty) > 0 && r.isSpent() && !first {
 			break
 		}
 
-		var cursors []*Cursor
-		for _, c := range empty {
-			cursors = append(cursors, c.Cursor)
+		isFilled := r.fill(ctx, empty)
+		if !isFilled {
+			break
 		}
-		r.skip(ctx, cursors...)
-		r.fill(ctx, slices.DeleteFunc(empty, func(c *buffer[M]) bool { return !r.hasMore(c.Cursor) }))
 
 		c := r.nextInOrder()
 		if c == nil {
@@ -189,8 +225,32 @@ func (r *pager[M]) nextInOrder() (best *buffer[M]) {
 	return best
 }
 
-// fill gives each cursor at least one stop, or an error.
-func (r *pager[M]) fill(ctx context.Context, cursors []*buffer[M]) {
+// fill gives each cursor at least one stop or an error, or moves it to its end. It returns false if the page has to end
+// before that.
+func (r *pager[M]) fill(ctx context.Context, empty []*buffer[M]) bool {
+	var cursors []*Cursor
+	for _, c := range empty {
+		cursors = append(cursors, c.Cursor)
+	}
+	r.skip(ctx, cursors...)
+
+	var stepping, waiting []*buffer[M]
+	for _, c := range empty {
+		switch {
+		case !r.hasMore(c.Cursor):
+		case r.needsTurn(c):
+			waiting = append(waiting, c)
+		default:
+			stepping = append(stepping, c)
+		}
+	}
+
+	r.step(ctx, stepping)
+	return r.takeTurns(ctx, waiting)
+}
+
+// step gives each cursor at least one more stop, or an error.
+func (r *pager[M]) step(ctx context.Context, cursors []*buffer[M]) {
 	var fetching errgroup.Group
 	fetching.SetLimit(fetchesAtOnce)
 	for _, c := range cursors {
@@ -212,11 +272,12 @@ func (r *pager[M]) fetchBelow(c *buffer[M], offset, end int64) (kafkaops.Fetched
 	got = got.Below(end)
 	r.records.Add(int64(len(got.Records)))
 	r.bytes.Add(got.Bytes)
+	c.logBytes += got.LogBytes
 	return got, err
 }
 
 func (r *pager[M]) stepForward(ctx context.Context, c *buffer[M]) error {
-	got, err := r.fetchBelow(c, c.At, c.End)
+	got, err := r.fetchBelow(c, c.position(), c.End)
 	if err != nil {
 		return err
 	}
@@ -227,7 +288,7 @@ func (r *pager[M]) stepForward(ctx context.Context, c *buffer[M]) error {
 		if v.matches {
 			c.ahead = append(c.ahead, stop[M]{end.millis, record.Offset + 1, r.convert(record)})
 		}
-		if len(c.ahead) == recordsPerPage {
+		if len(c.ahead) >= recordsPerPage {
 			return nil
 		}
 	}
@@ -238,18 +299,19 @@ func (r *pager[M]) stepForward(ctx context.Context, c *buffer[M]) error {
 // stepBack reads a window of offsets below the cursor, because a log can only be read forward. The
 // window grows while it has few bytes: records may be small, or compaction may have left few.
 func (r *pager[M]) stepBack(ctx context.Context, c *buffer[M]) error {
-	end := stop[M]{millis: math.MaxInt64, next: max(c.Start, c.At-c.window)}
+	top := c.position()
+	end := stop[M]{millis: math.MaxInt64, next: max(c.Start, top-c.window)}
 	var stops []stop[M] // the newest first
 	var bytes int64
 	fetches := 0
-	for offset := end.next; offset < c.At; fetches++ {
+	for offset := end.next; offset < top; fetches++ {
 		// The window has reached records that are much denser than those before.
 		if bytes > kafkaops.MaxDecompressed && c.window > 1 {
 			c.window = max(1, c.window/16)
 			return r.stepBack(ctx, c)
 		}
 
-		got, err := r.fetchBelow(c, offset, c.At)
+		got, err := r.fetchBelow(c, offset, top)
 		if err != nil {
 			return err
 		}
@@ -262,12 +324,12 @@ func (r *pager[M]) stepBack(ctx context.Context, c *buffer[M]) error {
 		offset = got.Next
 	}
 
-	if fetches <= 2 && c.window < c.At-c.Start {
+	if fetches <= 2 && c.window < top-c.Start {
 		c.window *= 4
 	}
-	c.ahead = stops
+	c.ahead = append(c.ahead, stops...)
 	if len(stops) < recordsPerPage {
-		c.ahead = append(stops, end)
+		c.ahead = append(c.ahead, end)
 	}
 	return nil
 }

@@ -33,6 +33,8 @@ type Fetched struct {
 	Next    int64         // the offset behind all that the response had
 	Bytes   int64         // read, or decompressed if that is more
 	HasGaps bool          // compaction or a loss has left offsets without their records
+
+	LogBytes int64 // of the batches, as the log has them
 }
 
 // Below returns f without the records from end on.
@@ -71,8 +73,9 @@ func Fetch(ctx context.Context, leader kmsg.Requestor, p PartitionInfo, o FetchO
 	if next <= o.Offset {
 		return Fetched{}, cmp.Or(found.Err, ErrNoRecords)
 	}
-	bytes := max(int64(len(raw.RecordBatches)), d.bytes)
-	return Fetched{found.Records, next, bytes, hasGaps(raw.RecordBatches, o.Offset)}, nil
+	logBytes := int64(len(raw.RecordBatches))
+	return Fetched{Records: found.Records, Next: next, Bytes: max(logBytes, d.bytes),
+		HasGaps: hasGaps(raw.RecordBatches, o.Offset), LogBytes: logBytes}, nil
 }
 
 // hasGaps reports whether batches lack records from offset next on.
