@@ -26,7 +26,7 @@ const (
 
 // The errors of a Snapshot whose reader has got all that the log has, but not all deletions.
 var (
-	ErrMissedDeletions    = errors.New("compaction has removed tombstones before they were read")
+	ErrMissedDeletions    = errors.New("compaction or retention has removed tombstones before they were read")
 	ErrUncheckedDeletions = errors.New("compaction may have removed tombstones before they were read")
 )
 
@@ -52,8 +52,8 @@ type SnapshotConfig struct {
 //
 // Only a gap in the offsets can make the result wrong, in two ways:
 //   - A value has gone in favour of one behind the reader's end. So the reader catches up.
-//   - A tombstone has gone whose value the reader has. That takes delete.retention.ms. After so long, each key of
-//     the result must still have a record in the log.
+//   - A tombstone has gone whose value the reader has. That takes delete.retention.ms, unless retention removes it.
+//     Each key of the result must then still have a record in the log.
 type Snapshot struct {
 	cfg     SnapshotConfig
 	catchUp CatchUp
@@ -135,6 +135,14 @@ func (s *Snapshot) NoteRecord(offset int64, key []byte, isValue bool) {
 func (s *Snapshot) NoteGap() {
 	s.catchUp.HasGaps = true
 	s.resumable.HasGaps = true
+}
+
+// NoteRemoval notes that the log's start has passed offsets that were not read. Their tombstones are gone, however new
+// they were.
+func (s *Snapshot) NoteRemoval() {
+	s.NoteGap()
+	s.checked.TombstoneMs = 0
+	s.resumable.TombstoneMs = 0
 }
 
 // NoteSkip notes that an index has moved the reader past offsets, which may have lost their records. That is too

@@ -361,7 +361,8 @@ func TestACopyKeepsWhatRetentionRemovesFromItsSource(t *testing.T) {
 	testenv.CI(t)
 	t.Parallel()
 	r := startStateRig(t, "-p 1")
-	testcli.MustSay(t, "OK", r.on("topic alter-config state --set cleanup.policy=compact,delete")...)
+	testcli.MustSay(t, "OK",
+		r.on("topic alter-config state --set cleanup.policy=compact,delete --set delete.retention.ms=86400000")...)
 	r.put("state", 0, 0, "old a b")
 	testcli.MustSay(t, "0 3 3", r.on("topic copy state copy")...)
 
@@ -369,6 +370,50 @@ func TestACopyKeepsWhatRetentionRemovesFromItsSource(t *testing.T) {
 	r.put("state", 0, 0, "b b")
 	r.compactTo("state", 2)
 	testcli.MustSay(t, "0 1 5", r.on("topic copy state copy")...)
+}
+
+// The key lies below the source's start, like one that retention has removed.
+func TestACopyReportsADeletionThatLooksLikeRetention(t *testing.T) {
+	testenv.CI(t)
+	t.Parallel()
+	r := startStateRig(t, "-p 1")
+	testcli.MustSay(t, "OK", r.on("topic alter-config state --set cleanup.policy=compact,delete")...)
+	r.put("state", 0, 0, "a b")
+	plain := r.on("topic copy state copy")
+	testcli.MustSay(t, "0 2 2", plain...)
+
+	r.put("state", 0, 0, "-a c")
+	r.compactTo("state", 2)
+	testcli.MustSay(t, "", r.on("topic trim-prefix state --offset 1 --no-confirm")...)
+	testcli.MustRefuse(t, `1 key that the source no longer has ("a")`, plain...)
+
+	testcli.MustRefuse(t, "run it once with --append", plain...)
+	testcli.MustRefuse(t, "the target may have deleted keys", r.on("topic copy state copy --append")...)
+	testcli.MustSay(t, "0 0 4", plain...)
+}
+
+func TestACopyReportsTombstonesThatRetentionHasRemoved(t *testing.T) {
+	testenv.CI(t)
+	t.Parallel()
+	r := startStateRig(t, "-p 1")
+	testcli.MustSay(t, "OK",
+		r.on("topic alter-config state --set cleanup.policy=compact,delete --set delete.retention.ms=86400000")...)
+	r.put("state", 0, 0, "a b")
+	plain, appending := r.on("topic copy state copy"), r.on("topic copy state mixed --append")
+	testcli.MustSay(t, "0 2 2", plain...)
+	testcli.MustSay(t, "0 2 2", appending...)
+
+	r.put("state", 0, 0, "-a b")
+	testcli.MustSay(t, "", r.on("topic trim-prefix state --offset 3 --no-confirm")...)
+	testcli.MustRefuse(t, "1 offsets left the source", plain...)
+	testcli.MustRefuse(t, `1 key that the source no longer has ("a")`, plain...)
+	testcli.MustRefuse(t, "the target may have deleted keys", appending...)
+	testcli.MustRefuse(t, "Deletions among the removed records are then missing",
+		r.on("topic copy state --to-file - --start-offsets 0:2")...)
+
+	r.put("state", 0, 0, "-a")
+	testcli.MustSay(t, "0 1 5", plain...)
+	r.wantState(r.records("copy"))
 }
 
 func TestACopyIntoACompactedTopicResumes(t *testing.T) {

@@ -23,8 +23,8 @@ const (
 	groupPrefix = "varve-copy-"
 	// rangeFormat is the metadata in a CheckpointGroup.
 	rangeFormat = "first=%d next=%d shared=%d"
-	// compactedSeparator comes between the metadata of either group and the fields of a compacted source.
-	compactedSeparator = " start="
+	// compactedSeparator comes between the metadata of either group and the resumption of a compacted source.
+	compactedSeparator = " compacted "
 
 	coordinatorTimeout = 30 * time.Second
 	coordinatorPause   = 100 * time.Millisecond
@@ -84,7 +84,6 @@ type checkpoint struct {
 
 	// These are stored only if the source is compacted.
 	isCompacted bool
-	logStart    int64 // of the source, when the copy began
 	resumption  kafkaops.Resumption
 }
 
@@ -136,10 +135,8 @@ func (s *checkpoints) load(ctx context.Context) error {
 
 	s.last = map[int32]checkpoint{}
 	for partition, offset := range offsets[s.target.Name] {
-		text, compacted, _ := strings.Cut(offset.Metadata, compactedSeparator)
+		text, resumption, _ := strings.Cut(offset.Metadata, compactedSeparator)
 		if c, ok := s.parse(text); ok {
-			start, resumption, _ := strings.Cut(compacted, " ")
-			c.logStart, _ = strconv.ParseInt(start, 10, 64) // 0 if there is none
 			c.at, c.resumption = offset.At, kafkaops.ParseResumption(resumption)
 			s.last[partition] = c
 		}
@@ -173,7 +170,7 @@ func (s *checkpoints) save(ctx context.Context, partition int32, c checkpoint) e
 		text = fmt.Sprintf(rangeFormat, c.First, c.Next, c.shared)
 	}
 	if c.isCompacted {
-		text += fmt.Sprintf("%s%d %s", compactedSeparator, c.logStart, c.resumption)
+		text += compactedSeparator + c.resumption.String()
 	}
 
 	var offsets kadm.Offsets

@@ -30,15 +30,15 @@ func (c *copier) beginSnapshot(ctx context.Context, source kafkaops.LogRange) {
 	}
 	cfg.Remedy = "copy into a new topic, or delete these keys in the source once more and repeat the command, " +
 		"which names any further ones"
+	if cfg.Compaction.Deletes {
+		cfg.Remedy += ". They may only have expired: to keep them in the target, run it once with --append"
+	}
 	c.snapshot = kafkaops.NewSnapshot(cfg)
 }
 
-// eachCopy is a kafkaops.SnapshotConfig.Result.
+// eachCopy is a kafkaops.SnapshotConfig.Result. It also has the keys that retention may have removed from the source,
+// because nothing tells those from deleted ones.
 func (c *copier) eachCopy(ctx context.Context, visit func(*kgo.Record)) error {
-	isExpired, err := c.findExpired(ctx)
-	if err != nil {
-		return err
-	}
 	log, err := c.to.LogRange(ctx, true)
 	if err != nil {
 		return err
@@ -46,27 +46,14 @@ func (c *copier) eachCopy(ctx context.Context, visit func(*kgo.Record)) error {
 
 	target := cursor{from: c.to, end: log.End, committed: true}
 	return target.each(ctx, log.Start, func(r *kgo.Record) (bool, error) {
-		if isExpired(r) {
-			r.Value = nil
-		}
 		visit(r)
 		return true, nil
 	})
 }
 
-// findExpired returns a test for the copies whose originals retention has removed. A target may keep those.
-func (c *copier) findExpired(ctx context.Context) (func(*kgo.Record) bool, error) {
-	log, err := c.from.LogRange(ctx, true)
-	if err != nil || log.Start <= c.began.logStart || !c.source.Compaction.Deletes {
-		return func(*kgo.Record) bool { return false }, err
-	}
-	first, err := (&cursor{from: c.from, end: log.End, committed: true}).seek(ctx, log.Start)
-	return func(r *kgo.Record) bool { return first == nil || !r.Timestamp.After(first.Timestamp) }, err
-}
-
-var errMayLackDeletions = errors.New("compaction may have removed tombstones before they were copied, so the " +
+var errMayLackDeletions = errors.New("the source may have removed tombstones before they were copied, so the " +
 	"target may have deleted keys, which later runs do not report: compare the keys of both topics, and keep the " +
-	"source's delete.retention.ms above the time between runs")
+	"source's delete.retention.ms and retention above the time between runs")
 
 // explainDoubt returns the result of a run that has copied all, and whose snapshot has ended with err.
 func (c *copier) explainDoubt(err error) error {

@@ -93,7 +93,7 @@ func (e *export) run(ctx context.Context, o Options, cfg kafkaops.SnapshotConfig
 	if cfg.Resumes != nil && o.PreviousRun.IsZero() {
 		cfg.Remedy = "say with --previous-run when the last export began, or " + cfg.Remedy
 	}
-	if err := checkStart(e.result.Partition, e.next, all); err != nil {
+	if err := checkStart(e.result.Partition, e.next, all, cfg.Compaction); err != nil {
 		return err
 	}
 

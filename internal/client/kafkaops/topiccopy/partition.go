@@ -80,7 +80,7 @@ func (c *copier) checkStartOffset(ctx context.Context) error {
 	if _, resumes := c.lastCheckpoint(source); resumes {
 		return nil
 	}
-	return checkStart(c.partition, start, source)
+	return checkStart(c.partition, start, source, c.source.Compaction)
 }
 
 func (c *copier) run(ctx context.Context) error {
@@ -142,8 +142,7 @@ func (c *copier) beginning(source, target kafkaops.LogRange) (_ checkpoint, resu
 	if !isGiven {
 		start = source.Start
 	}
-	fresh := checkpoint{Range: Range{First: start, Next: start}, at: target.Start, shared: min(start, target.End),
-		logStart: source.Start}
+	fresh := checkpoint{Range: Range{First: start, Next: start}, at: target.Start, shared: min(start, target.End)}
 	if c.Append {
 		fresh.at = target.End
 	}
@@ -187,6 +186,7 @@ func (c *copier) copyUpTo(ctx context.Context, end int64, skip filter) error {
 		f = f.Below(end)
 		if f.Bytes == 0 {
 			c.removed += f.Next - c.next
+			c.snapshot.NoteRemoval()
 		}
 		c.snapshot.Take(f) // before a checkpoint passes a gap
 

@@ -138,14 +138,20 @@ func (s StartOffsets) checkPartitions(count int) error {
 }
 
 // checkStart returns an error unless a copy can begin at offset.
-func checkStart(partition int32, offset int64, source kafkaops.LogRange) error {
+func checkStart(partition int32, offset int64, source kafkaops.LogRange, compaction kafkaops.Compaction) error {
+	warning := ""
+	if compaction.IsKnown() {
+		warning = ". Deletions among the removed records are then missing: only a whole new copy is sure to lack " +
+			"their keys"
+	}
+
 	switch {
 	case offset > source.End:
 		return fmt.Errorf("start offset %d is beyond the end of partition %d of the source, which is %d: check "+
 			"--start-offsets, and which cluster is the source", offset, partition, source.End)
 	case offset < source.Start:
 		return fmt.Errorf("the source no longer has start offset %d: its partition %d begins at %d. To copy what is "+
-			"left, give %[2]d:%[3]d in --start-offsets", offset, partition, source.Start)
+			"left, give %[2]d:%[3]d in --start-offsets%[4]s", offset, partition, source.Start, warning)
 	}
 	return nil
 }
