@@ -126,13 +126,15 @@ func TestTheConsoleDownloadsHistoryOnce(t *testing.T) {
 		query string
 		pages int
 		want  []string
+		limit float64 // of the bytes downloaded for each one
 	}{
-		{"", 1, newest},
-		{"?q=n20000+&in=value", 99, []string{"20000"}},
-		{"?q=n20000+&in=value&from=start", 99, []string{"20000"}},
+		{"", 1, newest, 1.15},
+		// The first steps back in a partition take single blocks, which so small a cache may lose before their chunk.
+		{"?q=n20000+&in=value", 99, []string{"20000"}, 1.6},
+		{"?q=n20000+&in=value&from=start", 99, []string{"20000"}, 1.15},
 	} {
 		got, downloaded := r.walk(c.query, c.pages)
-		if !slices.Equal(got, c.want) || downloaded > 1.15*topicBytes {
+		if !slices.Equal(got, c.want) || downloaded > c.limit*topicBytes {
 			t.Errorf("%q shows %v, and downloads the topic %.2f times", c.query, got, downloaded/topicBytes)
 		}
 	}

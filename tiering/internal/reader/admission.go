@@ -38,6 +38,7 @@ type load struct {
 	claim          *claim // nil for a search
 	isAhead        bool   // of the chunk that the consumer is at
 	diskGeneration int64
+	blocks         []Place // of the chunk, if they are known
 
 	admitted chan struct{} // closed when it has its memory, or is dropped
 
@@ -45,6 +46,7 @@ type load struct {
 	dropped   bool     // its consumer has gone
 	others    int      // loads that were under way
 	displaced []*entry // unread chunks that have given way to it
+	known     [][]byte // for each of blocks its bytes, or nil if they were not in memory
 }
 
 func (l *load) chunkBytes() int64 { return l.size - l.compressed }
@@ -150,7 +152,11 @@ func (c *chunkCache) admitLocked() {
 			c.dropLocked(l)
 			continue
 		}
-		if l == nil || m.loads > 0 && m.loading+l.size > c.maxLoading || !c.makeRoomLocked(l) {
+		if l == nil || m.loads > 0 && m.loading+l.size > c.maxLoading {
+			return
+		}
+		c.takeBlocksLocked(l)
+		if !c.makeRoomLocked(l) {
 			return
 		}
 		if l.class == classSearch {
@@ -166,6 +172,20 @@ func (c *chunkCache) admitLocked() {
 		m.byClass[l.class] += l.size
 		m.lastClass = l.class
 		close(l.admitted)
+	}
+}
+
+// takeBlocksLocked sets l.known, before these blocks give way to l itself.
+func (c *chunkCache) takeBlocksLocked(l *load) {
+	for i := range l.blocks {
+		e := c.mu.entries[l.blocks[i].key()]
+		if e == nil {
+			continue
+		}
+		if l.known == nil {
+			l.known = make([][]byte, len(l.blocks))
+		}
+		l.known[i] = e.data
 	}
 }
 

@@ -2,7 +2,6 @@ package reader
 
 import (
 	"context"
-	"slices"
 
 	"golang.org/x/sync/errgroup"
 
@@ -52,8 +51,11 @@ func blocksOf(p Place, table *segment.Bundle) (blocks []Place) {
 	return blocks
 }
 
-// knownBlocks returns the blocks of p's chunk, if their table is in memory.
+// knownBlocks returns the blocks of p's chunk, if their table is in memory. A block has none.
 func (r *Reader) knownBlocks(p Place) []Place {
+	if p.isBlock {
+		return nil
+	}
 	table, _ := r.blockTables.Get(p.Row().ID)
 	return blocksOf(p, table)
 }
@@ -110,17 +112,8 @@ func (r *Reader) locateInBlock(p Place, offset int64, d demand) (block Place, e 
 	return p, nil, 0, wait, err
 }
 
-// downloadAround is download for a chunk of which blocks are in memory. It returns nil if none is.
-func (r *Reader) downloadAround(p Place, ranges int) ([]byte, error) {
-	blocks := r.knownBlocks(p)
-	known := make([][]byte, len(blocks))
-	for i := range blocks {
-		known[i] = r.chunks.peek(blocks[i].key())
-	}
-	if !slices.ContainsFunc(known, func(data []byte) bool { return data != nil }) {
-		return nil, nil
-	}
-
+// downloadAround is download for a chunk of which some blocks are known.
+func (r *Reader) downloadAround(p Place, blocks []Place, known [][]byte, ranges int) ([]byte, error) {
 	start, length := p.Table.StoredRange(p.Chunk)
 	stored := make([]byte, length)
 	storedOf := func(first, last Place) (offset int64, _ []byte) {

@@ -95,7 +95,8 @@ func TestDamageBesideTheFirstBlockIsFound(t *testing.T) {
 	withSteadyStore(t, func(t *testing.T, s *sim) {
 		s.damaged.Store(200*int64(len(simBatch)) + 7)
 		got, next, err := s.read(0, 100)
-		if got.Release(); err != nil {
+		got.Release()
+		if err != nil {
 			t.Fatal(err)
 		}
 		if _, _, err := s.read(0, next); !errors.Is(err, objstore.ErrChecksum) {

@@ -110,16 +110,10 @@ func (c *chunkCache) get(k chunkKey) *entry {
 }
 
 // has reports whether a chunk is there, which is no use of it.
-func (c *chunkCache) has(k chunkKey) bool { return c.peek(k) != nil }
-
-// peek returns the bytes of a chunk, or nil. That is no use of it.
-func (c *chunkCache) peek(k chunkKey) []byte {
+func (c *chunkCache) has(k chunkKey) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if e := c.mu.entries[k]; e != nil {
-		return e.data
-	}
-	return nil
+	return c.mu.entries[k] != nil
 }
 
 // finished notes that a reader has read a chunk to its end.

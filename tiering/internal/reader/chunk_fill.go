@@ -59,6 +59,7 @@ func (r *Reader) startLoad(p Place, d demand) (wait <-chan struct{}, refused boo
 	if begun {
 		// It is queued here, so that the chunks of a consumer get their memory in order.
 		l.onDisk = r.isOnDisk(p)
+		l.blocks = r.knownBlocks(p)
 		r.chunks.enqueue(l)
 		r.running.Go(func() { r.chunkGets.end(key, r.runLoad(p, l, d.isSeek || d.followsBlock)) })
 	}
@@ -84,20 +85,20 @@ func (r *Reader) runLoad(p Place, l *load, isSeek bool) error {
 	if isSeek && l.others < busyLoads {
 		ranges = seekRanges
 	}
-	data, err := r.fetch(p, ranges, l.class != classSearch && !isSeek)
+	data, err := r.fetch(p, l, ranges, l.class != classSearch && !isSeek)
 	r.chunks.complete(l, data)
 	return err
 }
 
 // fetch returns the checked bytes of a chunk, from the disk cache or by so many GETs. replayed says that it is for
 // a consumer that reads in order.
-func (r *Reader) fetch(p Place, ranges int, replayed bool) ([]byte, error) {
+func (r *Reader) fetch(p Place, l *load, ranges int, replayed bool) ([]byte, error) {
 	if data := r.fromDisk(p); data != nil {
 		r.metrics.diskHits.Inc()
 		return data, nil
 	}
 
-	data, err := r.download(p, ranges)
+	data, err := r.download(p, l, ranges)
 	if err != nil {
 		return nil, r.failed(p.Row(), err)
 	}
@@ -111,12 +112,9 @@ func (r *Reader) fetch(p Place, ranges int, replayed bool) ([]byte, error) {
 }
 
 // download returns the checked bytes of a chunk or a block, from the bucket.
-func (r *Reader) download(p Place, ranges int) ([]byte, error) {
-	if !p.isBlock {
-		data, err := r.downloadAround(p, ranges)
-		if data != nil || err != nil {
-			return data, err
-		}
+func (r *Reader) download(p Place, l *load, ranges int) ([]byte, error) {
+	if l.known != nil {
+		return r.downloadAround(p, l.blocks, l.known, ranges)
 	}
 
 	offset, length := p.Table.StoredRange(p.Chunk)
