@@ -38,6 +38,7 @@ type broker struct {
 	// encrypted is where it speaks TLS, and login where clients log in; empty: nowhere.
 	encrypted, login string
 	pid              int
+	postgresPid      int // 0: it has no Postgres of its own
 	stop             func() error
 	kill             func() error // by SIGKILL
 	restart          func() error // changes addresses, pid and ready
@@ -154,7 +155,7 @@ func startVarve(binary, dir string, settings []string, env ...string) (*broker, 
 	if err != nil {
 		return nil, errors.Join(err, pg.Stop())
 	}
-	b.postgres = pg.URL()
+	b.postgres, b.postgresPid = pg.URL(), pg.Pid()
 	b.afterStop(pg.Stop)
 	return b, nil
 }

@@ -25,6 +25,7 @@ type node struct {
 type cluster struct {
 	nodes    []*node
 	pgURL    string             // Postgres of Varve's, empty for Kafka
+	pgPid    int                // its process id
 	quorum   bool               // DescribeQuorum names the controller (KRaft's Metadata names any broker)
 	services func() error       // ends what the brokers need
 	configs  map[string]*string // of every topic of a run

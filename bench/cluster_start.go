@@ -45,7 +45,8 @@ func startVarveClusterOn(binary, dir, bucketURL, more string, env ...string) (*c
 		return nil, errors.Join(err, release())
 	}
 
-	c := &cluster{pgURL: pg.URL(), services: func() error { return errors.Join(pg.Stop(), release()) }}
+	c := &cluster{pgURL: pg.URL(), pgPid: pg.Pid(),
+		services: func() error { return errors.Join(pg.Stop(), release()) }}
 	c.newNode = func(id, port int) (*node, error) {
 		n := &node{addr: loopback(port), dir: filepath.Join(dir, fmt.Sprint("broker-", id))}
 		n.start = func() (*broker, error) { return launch(testcluster.NewBroker(binary, n.dir, n.config(), env...)) }

@@ -76,8 +76,11 @@ func (o options) compare(binaries []string) error {
 		if err := errors.Join(err, os.RemoveAll(bucketsOf(base))); err != nil {
 			return fmt.Errorf("%s: %w", m.name, err)
 		}
-		fmt.Printf("%s%s took %.0f s\n\n", comparisonTable(m.name, binaries, turns), m.name,
-			time.Since(began).Seconds())
+		fmt.Print(comparisonTable(m.name, binaries, turns))
+		if m.sustained.countsDevice {
+			fmt.Println(o.aboutDevice())
+		}
+		fmt.Printf("%s took %.0f s\n\n", m.name, time.Since(began).Seconds())
 	}
 	return nil
 }
@@ -163,7 +166,7 @@ func (c contender) turn(length time.Duration) (figures, error) {
 	if err != nil {
 		return nil, err
 	}
-	others := begin(c.others...)
+	others, device := begin(c.others...), beginDevice(c.dir)
 	f, err := c.produce(length)
 	if err != nil {
 		return nil, err
@@ -173,6 +176,12 @@ func (c contender) turn(length time.Duration) (figures, error) {
 	if err != nil {
 		return nil, err
 	}
+	bytes := float64(produced.records-before.records) * recordSize
+	seconds := produced.at.Sub(before.at).Seconds()
+	if c.countsDevice {
+		device.end(f, seconds, bytes)
+	}
+
 	uploaded, err := c.awaitRest(produced, length)
 	if err != nil {
 		return nil, err
@@ -181,10 +190,11 @@ func (c contender) turn(length time.Duration) (figures, error) {
 	if err != nil {
 		return nil, err
 	}
+	if err := c.checkNothingDeferred(); err != nil {
+		return nil, err
+	}
 
-	bytes := float64(produced.records-before.records) * recordSize
 	requests := float64(produced.records-before.records) / float64(c.records)
-	seconds := produced.at.Sub(before.at).Seconds()
 	if c.conns > 0 {
 		// The uploads that were left count, but not the wait for the broker's next look at its segments.
 		seconds += min(uploaded.at.Sub(produced.at).Seconds(), uploaded.cpu-produced.cpu)
@@ -272,7 +282,7 @@ type reading struct {
 }
 
 func (c contender) read() (r reading, err error) {
-	r = reading{at: time.Now(), cpu: cpuTogether(c.pids()), records: c.acked.Load(), counts: figures{}}
+	r = reading{at: time.Now(), cpu: c.cpu(), records: c.acked.Load(), counts: figures{}}
 	if r.uploaded, err = c.uploaded(); err != nil {
 		return r, err
 	}
@@ -296,21 +306,6 @@ func (c contender) read() (r reading, err error) {
 	return r, err
 }
 
-// metrics returns the sums over the brokers.
-func (c contender) metrics() (map[string]float64, error) {
-	sums := map[string]float64{}
-	for _, b := range c.brokers() {
-		values, err := metricsOf(b.http)
-		if err != nil {
-			return nil, err
-		}
-		for name, value := range values {
-			sums[name] += value
-		}
-	}
-	return sums, nil
-}
-
 // comparisonTable has a column for each binary, and one for its ratio to the first in the same round of turns.
 func comparisonTable(name string, binaries []string, turns [][]figures) string {
 	var b strings.Builder
@@ -321,7 +316,7 @@ func comparisonTable(name string, binaries []string, turns [][]figures) string {
 	fmt.Fprintf(&b, "\n|%s\n", strings.Repeat("---|", 2*len(binaries)))
 
 	for _, figure := range []string{mbPerSecond, p50, p99, p999, besideRate, cpuPerGB, laterCPUPerGB, syscallsEach,
-		readsWritesEach, allocationsEach, segmentShare, tailShare, othersCPU} {
+		readsWritesEach, allocationsEach, segmentShare, tailShare, deviceWrites, amplification, othersCPU} {
 		if !slices.ContainsFunc(turns, func(own []figures) bool { return len(seriesOf(own, figure)) > 0 }) {
 			continue
 		}

@@ -224,6 +224,33 @@ func (d *deployment) pids() (pids []int) {
 	return pids
 }
 
+// cpu returns the seconds that the brokers and their Postgres have used.
+func (d *deployment) cpu() float64 {
+	postgres := d.postgresPid
+	if d.cluster != nil {
+		postgres = d.cluster.pgPid
+	}
+	if postgres == 0 {
+		return cpuTogether(d.pids())
+	}
+	return cpuTogether(d.pids()) + familySeconds(postgres)
+}
+
+// metrics returns the sums over the brokers, which have to be Varve's.
+func (d *deployment) metrics() (map[string]float64, error) {
+	sums := map[string]float64{}
+	for _, b := range d.brokers() {
+		values, err := metricsOf(b.http)
+		if err != nil {
+			return nil, err
+		}
+		for name, value := range values {
+			sums[name] += value
+		}
+	}
+	return sums, nil
+}
+
 // topic creates a topic on first use, and returns who leads its partitions.
 func (d *deployment) topic(name string, partitions int, extra map[string]*string) (targets []target, err error) {
 	if known := d.topics[name]; known != nil {

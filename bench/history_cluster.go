@@ -276,9 +276,7 @@ func (h *history) used() (u usage) {
 	if h.broker != nil {
 		u.broker = cpuSeconds(h.broker.Pid())
 	}
-	for _, pid := range family(h.pg.Pid()) {
-		u.postgres += cpuSeconds(pid) + reapedSeconds(pid)
-	}
+	u.postgres = familySeconds(h.pg.Pid())
 	return u
 }
 

@@ -1,10 +1,6 @@
 package main
 
-import (
-	"errors"
-	"fmt"
-	"syscall"
-)
+import "fmt"
 
 // A load is work that the systems do in short turns.
 type load struct {
@@ -107,7 +103,7 @@ func slowDiskTurn(d *deployment) (figures, error) {
 		return nil, err
 	}
 	batch := newBatch(1)
-	before, unknown := readDevice(d.disk)
+	device := beginDevice(d.disk)
 	s := begin(d.pids()...)
 	s.start = s.start.Add(connectTime)
 	l, err := paced(targets, "spread", bytesPerSecond, batch, 2*d.length)
@@ -117,15 +113,6 @@ func slowDiskTurn(d *deployment) (figures, error) {
 	wall, _ := s.end()
 	f := s.rates(len(l)).with(l)
 	f[mbPerSecond] = f[perSecond] * float64(len(batch)) / 1e6
-
-	// Writes that a broker has left to the kernel count, too.
-	syscall.Sync()
-	after, err := readDevice(d.disk)
-	if err := errors.Join(unknown, err); err != nil {
-		fmt.Println("device writes are not measured:", err)
-	} else if after.writes > before.writes { // otherwise the device keeps no statistics
-		f[deviceWrites] = (after.writes - before.writes) / wall
-		f[amplification] = (after.bytes - before.bytes) / float64(len(l)*len(batch))
-	}
+	device.end(f, wall, float64(len(l)*len(batch)))
 	return f, nil
 }

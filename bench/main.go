@@ -128,6 +128,9 @@ func (o options) run() (err error) {
 		if m.sustained != nil {
 			r = o.measureSustained(base, m, length)
 			p.sustained = append(p.sustained, r)
+			if m.sustained.countsDevice {
+				fmt.Println(o.aboutDevice())
+			}
 		} else if m.load != nil {
 			r = shared.measure(m)
 			p.rows = append(p.rows, r)

@@ -33,7 +33,7 @@ type measure struct {
 
 // allMeasures lists the measures in the order in which they run.
 func allMeasures() []measure {
-	return slices.Concat(pageMeasures(), single(), clustered(), historical(), []measure{slowGroupMeasure()})
+	return slices.Concat(pageMeasures(), furtherSustained(), single(), clustered(), historical(), []measure{slowGroupMeasure()})
 }
 
 // pageMeasures are those of docs/benchmarks.md.

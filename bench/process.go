@@ -56,6 +56,14 @@ func family(pid int) []int {
 	return all
 }
 
+// familySeconds is cpuSeconds of a process and of all that descend from it, including those that have ended.
+func familySeconds(pid int) (sum float64) {
+	for _, member := range family(pid) {
+		sum += cpuSeconds(member) + reapedSeconds(member)
+	}
+	return sum
+}
+
 // endOnSignal waits for Ctrl-C or SIGTERM, and then ends the program and all that it started, of
 // which Kafka's processes are no children.
 func endOnSignal(base string) {

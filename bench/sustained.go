@@ -21,17 +21,22 @@ type sustainedLoad struct {
 	partitions, segmentMiB int
 	records                int // of a batch
 	// A saturating load has so many connections to each broker, and requests in flight on each. Without them it offers
-	// liveRate to one broker.
+	// its rate to one broker.
 	conns, inflight int
-	replicated      bool // on three brokers instead of one
+	rate            float64 // bytes per second; 0: liveRate
+	replicated      bool    // on three brokers instead of one
 	lz4             bool
 	tls             bool
 	beside          sideLoad // may be nil
+	countsDevice    bool     // its figures include the writes of the logs' device
 }
 
 const (
 	liveRate          = 10e6 // bytes per second
 	maxSustainedTurns = 3
+
+	// A broker with a limit for its uploads defers no compression, so its rate lasts for ever. None reaches this one.
+	copyRateSetting, unreachedCopyRate = "remote.log.manager.copy.max.bytes.per.second", "10000000000"
 )
 
 // variants are the systems of sustained loads. Those of one product share its broker, each with a topic of its own.
@@ -44,10 +49,13 @@ var variants = map[string]struct{ title, setting string }{
 	"disk":           {"the disk alone", ""},
 }
 
+func sustainedMeasure(name, about, systems string, l sustainedLoad) measure {
+	return measure{name: name, about: about, systems: strings.Fields(systems), sustained: &l}
+}
+
+// sustained are the sustained loads of the page.
 func sustained() []measure {
-	of := func(name, about, systems string, l sustainedLoad) measure {
-		return measure{name: name, about: about, systems: strings.Fields(systems), sustained: &l}
-	}
+	of := sustainedMeasure
 	few := sustainedLoad{partitions: 8, segmentMiB: 32, records: smallBatch}
 	tls, replay, erase, batches := few, few, few, few
 	tls.tls, replay.beside, erase.beside = true, replayHistory, eraseHistory
@@ -69,6 +77,17 @@ func sustained() []measure {
 			"varve varve-raw"+peers, batches),
 		of("max-1000", "16 saturating producers with 5 records in flight each, on 1,000 partitions", "varve"+peers,
 			sustainedLoad{partitions: spreadPartitions, segmentMiB: 4, records: 1, conns: 16, inflight: 5}),
+	}
+}
+
+// furtherSustained are those that are not on the page.
+func furtherSustained() []measure {
+	return []measure{
+		sustainedMeasure("max-tls", "`max-batches` over TLS 1.3", "varve varve-raw kafka",
+			sustainedLoad{partitions: 8, segmentMiB: 32, records: smallBatch, conns: 4, inflight: 5, tls: true}),
+		sustainedMeasure("live-small", "5 MB/s in batches of 1 KiB to 1,000 partitions, with the device's writes",
+			"varve kafka",
+			sustainedLoad{partitions: spreadPartitions, segmentMiB: 4, records: 1, rate: 5e6, countsDevice: true}),
 	}
 }
 
@@ -225,7 +244,8 @@ func (s *sustainedRun) start(product, dir, bucket string) (d *deployment, err er
 		d.cluster, err = startKafkaCluster(s.kafka, dir, nil, "--tiered", "rsm.config.dir="+bucket,
 			"rlmm.config.remote.log.metadata.topic.replication.factor=3")
 	default:
-		d.cluster, err = startVarveClusterOn(s.varve, dir, "file://"+bucket, quickTier)
+		d.cluster, err = startVarveClusterOn(s.varve, dir, "file://"+bucket,
+			quickTier+copyRateSetting+": "+unreachedCopyRate+"\n")
 	}
 	if err != nil {
 		return nil, err
@@ -244,11 +264,8 @@ func (s *sustainedRun) startBroker(product, dir, bucket string) (*broker, error)
 	}
 
 	settings := []string{"varve.bucket.url=file://" + bucket, "varve.metadata.standby.lag.ms=0",
-		"remote.log.manager.task.interval.ms=1000", "varve.console.local.enable=true", "varve.api.erase.enable=true"}
-	if s.load.beside != nil {
-		// No broker reaches this limit, but with one it defers no compression: history is stored as it ends up.
-		settings = append(settings, "remote.log.manager.copy.max.bytes.per.second=10000000000")
-	}
+		"remote.log.manager.task.interval.ms=1000", "varve.console.local.enable=true", "varve.api.erase.enable=true",
+		copyRateSetting + "=" + unreachedCopyRate}
 	if s.quick && s.load.beside != nil { // each cache holds half of the history, as in the long form
 		settings = append(settings, fmt.Sprint("varve.tier.cache.bytes=", s.historyBytes()/2),
 			fmt.Sprint("varve.tier.cache.memory.bytes=", s.historyBytes()/2))

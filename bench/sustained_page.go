@@ -36,7 +36,8 @@ func (p *page) renderSustained(old string) (text string) {
 // writePlots writes the plots of sustained loads below dir.
 func (p *page) writePlots(dir string) (err error) {
 	for _, r := range p.sustained {
-		if len(r.timelines) > 0 {
+		isOnPage := slices.ContainsFunc(sustained(), func(m measure) bool { return m.name == r.measure.name })
+		if isOnPage && len(r.timelines) > 0 {
 			path := filepath.Join(dir, plotFile(r))
 			err = errors.Join(err, os.MkdirAll(filepath.Dir(path), 0o755), os.WriteFile(path, plot(r), 0o644))
 		}

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"encoding/json"
@@ -190,7 +191,22 @@ func (t *tieredTopic) turn(length time.Duration) (f figures, requests []pacedReq
 	if err != nil {
 		return nil, nil, err
 	}
-	return f, requests, t.settle()
+	return f, requests, errors.Join(t.settle(), t.checkNothingDeferred())
+}
+
+// checkNothingDeferred fails if a broker has left compression for later, which no figure would include.
+func (t *tieredTopic) checkNothingDeferred() error {
+	if t.binary == "" {
+		return nil
+	}
+	metrics, err := t.metrics()
+	if err != nil {
+		return err
+	}
+	if bytes := metrics["varve_tier_compression_deferred_bytes_total"]; bytes > 0 {
+		return fmt.Errorf("the brokers have deferred the compression of %.0f bytes despite %s", bytes, copyRateSetting)
+	}
+	return nil
 }
 
 // whileLoaded calls work while the saturating producers and the sideLoad run, if the load has them. It adds the rate
@@ -223,9 +239,10 @@ func (t *tieredTopic) whileLoaded(f figures, work func(context.Context) error) e
 func (t *tieredTopic) measure(f figures, work func() error) error {
 	const mbPerRecord = recordSize / 1e6
 	before, err := t.uploaded()
-	acked, s := t.acked.Load(), begin(t.pids()...)
+	device, cpuBefore := beginDevice(t.dir), t.cpu()
+	acked, began := t.acked.Load(), time.Now()
 	err = errors.Join(err, work())
-	wall, cpu := s.end()
+	wall, cpu := time.Since(began).Seconds(), t.cpu()-cpuBefore
 	mb := float64(t.acked.Load()-acked) * mbPerRecord
 	after, failed := t.uploaded()
 	uploadedMB := float64(after-before) * mbPerRecord
@@ -237,17 +254,25 @@ func (t *tieredTopic) measure(f figures, work func() error) error {
 	if t.conns > 0 {
 		f[mbPerSecond] = min(mb, uploadedMB) / wall
 	}
+	if t.countsDevice {
+		device.end(f, wall, mb*1e6)
+	}
 	return errors.Join(err, failed)
 }
 
-// offer produces at liveRate.
-func (t *tieredTopic) offer(length time.Duration) ([]pacedRequest, error) {
-	addr := t.addr
-	if t.tls {
-		addr = t.data()
+// produceAddress returns where the load's producers reach a leader.
+func (t *tieredTopic) produceAddress(l *leader) string {
+	if t.tls { // there is one broker
+		return t.data()
 	}
+	return l.addr
+}
+
+// offer produces at the load's rate.
+func (t *tieredTopic) offer(length time.Duration) ([]pacedRequest, error) {
+	addr := t.produceAddress(t.leaders[0])
 	requests, err := pacedWith(time.Now().Add(connectTime), alone(addr, t.partitions),
-		liveRate/float64(t.records*recordSize), length,
+		cmp.Or(t.rate, liveRate)/float64(t.records*recordSize), length,
 		func(target, int, int) func(int) []byte { return t.producer(t.leaders[0]) })
 	t.acked.Add(int64(len(requests) * t.records))
 	return requests, err
@@ -274,7 +299,7 @@ func (t *tieredTopic) saturate(ctx context.Context, all *errgroup.Group) {
 		l := t.leaders[n%len(t.leaders)]
 		next := t.producer(l)
 		all.Go(func() error {
-			return pipeline(l.addr, t.inflight, math.MaxInt32, func(i int) []byte {
+			return pipeline(t.produceAddress(l), t.inflight, math.MaxInt32, func(i int) []byte {
 				for ; ctx.Err() == nil; time.Sleep(backlogPoll / 10) {
 					if t.acked.Load() <= t.maxAcked.Load() {
 						return next(i)
