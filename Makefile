@@ -99,6 +99,7 @@ test-bench: build ## whether the measures of long histories, sustained loads, re
 	go run ./bench -pairs 1 -history-partitions 60 -history-segments 1200 -fork-gib 16 -measures restore,segments,checkpoints,fork
 	go run ./bench -pairs 1 -aged-partitions 6 -aged-segments 3000 -aged-files 300 -measures aged
 	go run ./bench -pairs 1 -length 3s -size 200 -systems varve -measures live-replay,live-erase,max-batches,max-rf3
+	go run ./bench -pairs 1 -length 2s -warm 2s -systems varve -measures max-java,max-librdkafka
 	go run ./bench -pairs 1 -length 1s -compare bin/varve,bin/varve -measures max-batches
 	go run ./bench -pairs 1 -size 40 -search-mb 5 -measures replay-bucket,replay-slow-group,search
 	go run ./bench -pairs 1 -length 1s -size 100 -measures amplification,state-restore
@@ -122,5 +123,5 @@ simulate: ## one partition under simulated faults, without and with transactions
 simulate-mutants: ## whether the simulation and the tests find mistakes that are planted in the code; FLAGS="-only eligible -histories 1000000"
 	go test ./e2e/mutants -run '^TestMistakesAreFound$$' -count=1 -v -timeout 0 -find $(FLAGS)
 
-bench: build ## Varve and Kafka in turns, operations and the aged cluster (about three hours); writes docs/benchmarks.md
+bench: build ## Varve and Kafka in turns, operations and the aged cluster (three to four hours); writes docs/benchmarks.md
 	go run ./bench -size 4096 -out docs/benchmarks.md $(FLAGS)

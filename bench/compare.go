@@ -87,14 +87,26 @@ func (o options) compare(binaries []string) error {
 
 // compareOn returns the figures of each binary's turns.
 func (o options) compareOn(base string, m measure, binaries []string) ([][]figures, error) {
+	jvm, err := o.startClientJVM(base, m.sustained)
+	if err != nil {
+		return nil, err
+	}
+	var runs []*sustainedRun
+	defer func() {
+		jvm.end() // first, or its clients would report the end of their brokers
+		for _, s := range runs {
+			s.kill()
+		}
+	}()
+
 	all := make([]contender, len(binaries))
 	var starts errgroup.Group
 	var order []int
 	for i, binary := range binaries {
 		s := &sustainedRun{options: o, load: m.sustained, logs: filepath.Join(base, fmt.Sprint(m.name, "-", i)),
 			buckets: filepath.Join(bucketsOf(base), fmt.Sprint(i)), brokers: map[string]*deployment{}, quick: true}
-		s.varve = binary
-		defer s.kill()
+		s.varve, s.jvm = binary, jvm
+		runs = append(runs, s)
 		starts.Go(func() (err error) {
 			all[i].tieredTopic, err = s.topicOf("varve")
 			return err
@@ -117,10 +129,14 @@ func (o options) compareOn(base string, m measure, binaries []string) ([][]figur
 	}
 
 	// The warm-ups run at the same time, which saves waiting for each broker to come to rest.
+	warmUp := o.length / 2
+	if jvm != nil {
+		warmUp = max(warmUp, o.warm)
+	}
 	var warmUps errgroup.Group
 	for _, c := range all {
 		warmUps.Go(func() error {
-			_, err := c.turn(o.length / 2)
+			_, err := c.turn(warmUp)
 			return err
 		})
 	}
@@ -195,7 +211,7 @@ func (c contender) turn(length time.Duration) (figures, error) {
 	}
 
 	requests := float64(produced.records-before.records) / float64(c.records)
-	if c.conns > 0 {
+	if c.saturates() {
 		// The uploads that were left count, but not the wait for the broker's next look at its segments.
 		seconds += min(uploaded.at.Sub(produced.at).Seconds(), uploaded.cpu-produced.cpu)
 	}
@@ -208,9 +224,11 @@ func (c contender) turn(length time.Duration) (figures, error) {
 			f[figure] = (n - before.counts[figure]) / per
 		}
 	}
-	count(syscallsEach, uploaded, requests)
-	count(readsWritesEach, uploaded, requests)
-	count(allocationsEach, uploaded, requests)
+	if c.clients == nil { // the number of a library's requests is unknown
+		count(syscallsEach, uploaded, requests)
+		count(readsWritesEach, uploaded, requests)
+		count(allocationsEach, uploaded, requests)
+	}
 	count(segmentShare, uploaded, bytes)
 	count(tailShare, rested, bytes)
 	return f, nil
@@ -220,7 +238,7 @@ func (c contender) turn(length time.Duration) (figures, error) {
 func (c contender) produce(length time.Duration) (figures, error) {
 	f := figures{}
 	err := c.whileLoaded(f, func(ctx context.Context) error {
-		if c.conns == 0 {
+		if !c.saturates() {
 			requests, err := c.offer(length)
 			f.addLatencies(requests)
 			return err

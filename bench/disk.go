@@ -63,7 +63,7 @@ func (s deviceSample) end(f figures, seconds, bytes float64) {
 // aboutDevice says what the device writes of a sustained load include.
 func (o options) aboutDevice() string {
 	deviceOf := func(dir string) string { return firstLine("findmnt", "-no", "SOURCE", "-T", dir) }
-	return fmt.Sprintf("Device writes are all those of %s, which has the logs and Postgres. The bucket is in %s, on %s.",
+	return fmt.Sprintf("Device writes are those of %s, with the logs and Postgres. The bucket is in %s, on %s.",
 		deviceOf(o.dir), *bucketDir, deviceOf(*bucketDir))
 }
 

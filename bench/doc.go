@@ -3,13 +3,14 @@
 //
 //	make bench        the measures of docs/benchmarks.md, which it writes
 //	go run ./bench -list
+//	go run ./bench -measures headline
 //	go run ./bench -measures search -pairs 1
 //	go run ./bench -compare OLD,NEW
 //
 // The client (client.go) speaks the protocol on plain sockets and sends frames that were built
 // beforehand, so that a client library is never the limit. Broker CPU is read from /proc/PID/stat
-// around the measured part only. Postgres, which no record passes through, is counted only where a
-// measure says so.
+// around the measured part only. Postgres, which no record passes through, is counted in sustained
+// loads, and where a measure says so. Two sustained loads have real clients (sustained_clients.go).
 //
 // A sustained load has brokers of its own (sustained.go), and a quick form that compares binaries
 // (compare.go). Shorter loads share brokers that stay warm (deployment.go). Other measures start a

@@ -12,17 +12,18 @@ import (
 )
 
 type options struct {
-	varve, kafka string
-	measures     string
-	systems      string
-	pairs        int
-	sizeMB       int64
-	length       time.Duration
-	dir          string
-	out          string
-	pretouchMB   int64
-	warm         time.Duration
-	history      *history // made when a measure needs it
+	varve, kafka   string
+	measures       string
+	systems        string
+	pairs          int
+	sustainedPairs int
+	sizeMB         int64
+	length         time.Duration
+	dir            string
+	out            string
+	pretouchMB     int64
+	warm           time.Duration
+	history        *history // made when a measure needs it
 	clusterOptions
 }
 
@@ -54,9 +55,10 @@ func main() {
 	flag.StringVar(&o.varve, "varve", "bin/varve", "the varve binary")
 	flag.StringVar(&o.kafka, "kafka", "testdata/kafka/kafka.sh", "the script that runs the reference Kafka")
 	flag.StringVar(&o.measures, "measures", "",
-		"comma-separated measures, or a section: sustained, codecs, queues, operations (default: docs/benchmarks.md)")
+		"comma-separated measures, or a section: headline, sustained, codecs, queues, operations "+
+			"(default: docs/benchmarks.md)")
 	flag.StringVar(&o.systems, "systems", "", "comma-separated systems (default: all of the measure)")
-	flag.IntVar(&o.pairs, "pairs", 5, "runs of each system, alternating")
+	flag.IntVar(&o.pairs, "pairs", 5, "runs of each system, alternating (sustained loads: 3 unless it is given)")
 	flag.Int64Var(&o.sizeMB, "size", 2048, "MB that a saturating run moves; a replay reads half as many")
 	flag.DurationVar(&o.length, "length", 0,
 		"length of a timed run (default 10s; 1m for sustained loads, 2s for other loads)")
@@ -64,7 +66,7 @@ func main() {
 	flag.StringVar(&o.out, "out", "", "write the page to this file, and its charts to pictures/ beside it")
 	flag.Int64Var(&o.pretouchMB, "pretouch", 6144, "MB of page cache made real before each run, at most")
 	flag.DurationVar(&o.warm, "warm", 30*time.Second,
-		"max warm-up of Kafka on a load; a cold JVM gets 2 to 3.5 times that")
+		"max warm-up of Kafka on a load; a cold JVM gets 2 to 3.5 times that. For sustained loads it is the least")
 	compare := flag.String("compare", "", "comma-separated varve binaries that run sustained loads in short turns "+
 		"(default: -measures "+comparedMeasures+" -pairs 3 -length 6s)")
 	list := flag.Bool("list", false, "describe the measures")
@@ -72,6 +74,10 @@ func main() {
 	o.clusterOptions.flags()
 	o.history.opt.flags()
 	flag.Parse()
+	o.sustainedPairs = defaultSustainedPairs
+	if isFlagSet("pairs") {
+		o.sustainedPairs = o.pairs
+	}
 
 	var err error
 	switch {
@@ -165,7 +171,7 @@ func (o options) selected() ([]measure, error) {
 		return nil, errors.New("-pairs must be at least 1")
 	}
 	all, isSection := map[string][]measure{"": pageMeasures(), "sustained": sustained(), "codecs": codecLoads(),
-		"queues": queues(), "operations": operations()}[o.measures]
+		"headline": headlineMeasures(), "queues": queues(), "operations": operations()}[o.measures]
 	if !isSection {
 		all = allMeasures()
 		names := strings.Split(o.measures, ",")

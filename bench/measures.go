@@ -33,12 +33,13 @@ type measure struct {
 
 // allMeasures lists the measures in the order in which they run.
 func allMeasures() []measure {
-	return slices.Concat(pageMeasures(), furtherSustained(), single(), clustered(), historical(), []measure{slowGroupMeasure()})
+	return slices.Concat(pageMeasures(), furtherSustained(), single(), clustered(), historical())
 }
 
 // pageMeasures are those of docs/benchmarks.md.
 func pageMeasures() []measure {
-	return slices.Concat(sustained(), slowStoreLoads(), []measure{bucketReplayMeasure(), searchMeasure()},
+	return slices.Concat(sustained(), slowStoreLoads(),
+		[]measure{slowGroupMeasure(), bucketReplayMeasure(), searchMeasure()},
 		codecLoads(), transactionLoads(), slowDiskLoads(), queues(), registryMeasures(), tablesMeasures(),
 		agedMeasures(), operations(), []measure{mirrorMeasure(), pathsMeasure()})
 }

@@ -40,7 +40,7 @@ func newPage(o options) *page {
 		memory = fmt.Sprintf("%.0f GiB of", kb/(1<<20))
 	}
 	return &page{facts: map[string]any{
-		"Date":    time.Now().Format(time.DateOnly),
+		"Date":    time.Now().UTC().Format(runTimeLayout),
 		"Command": absolutePath.ReplaceAllString(strings.Join(os.Args[1:], " "), ""),
 		"Varve":   firstLine(o.varve, "version"), "Kafka": firstLine(o.kafka, "version"),
 		"FileSystem": firstLine("findmnt", "-no", "FSTYPE", "-T", o.dir),
@@ -97,7 +97,8 @@ func (p *page) render(old string) (string, error) {
 		map[string]any{
 			"Summary": summary, "Sustained": p.renderSustained(old), "Parts": parts,
 			"SlowStore": slowStoreLoads(), "BucketReplay": []measure{bucketReplayMeasure()},
-			"Searches": searchRows(), "Search": []measure{searchMeasure()},
+			"SlowGroup": []measure{slowGroupMeasure()},
+			"Searches":  searchRows(), "Search": []measure{searchMeasure()},
 			"Codecs": codecLoads(), "Transactions": transactionLoads(), "SlowDisk": slowDiskLoads(),
 			"Queues": queues(), "Operations": operations(),
 		})

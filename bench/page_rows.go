@@ -79,7 +79,10 @@ func renderTable(entries map[string]entry, header string, measures []measure) st
 	return strings.Join(append(lines, remarks...), "\n")
 }
 
-const notMeasuredYet = "Not measured yet."
+const (
+	notMeasuredYet = "Not measured yet."
+	failureMark    = "**Not measured:** "
+)
 
 func row(cells ...string) string { return "| " + strings.Join(cells, " | ") + " |" }
 
@@ -107,7 +110,7 @@ func (p *page) entryOf(r result) entry {
 		remarks = append(remarks, "Kafka's warm-up: "+r.warmUp+".")
 	}
 	for _, failure := range failuresOf([]result{r}) {
-		remarks = append(remarks, "**Not measured:** "+failure)
+		remarks = append(remarks, failureMark+failure)
 	}
 	e.remark = strings.TrimSpace(strings.Join(remarks, " "))
 	return e

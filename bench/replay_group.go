@@ -21,8 +21,7 @@ const (
 
 func slowGroupMeasure() measure {
 	return operation{name: "replay-slow-group", run: measureSlowGroup, shown: []string{downloadedShare, mbPerSecond},
-		about: "ten consumers replay 100 partitions from the slow store at 500 KiB/s each, with 128 MiB for chunks " +
-			"and no disk cache. A partition has 4 MiB, or less with a -size below 800"}.measure()
+		about: "ten slow consumers replay 100 partitions"}.measure()
 }
 
 func measureSlowGroup(o options, dir string, report func(figures)) (err error) {

@@ -4,6 +4,8 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"slices"
 	"strings"
@@ -106,17 +108,78 @@ func TestASectionWithItsOwnTemplateIsKept(t *testing.T) {
 	wantIn(t, rendered(t, page{}, rendered(t, page{mirror: results}, "")), "| catch-up MB/s | **123**")
 }
 
+// runOf returns a page with sustained results of a run that began at that hour.
+func runOf(hour int, results ...result) page {
+	began := time.Date(2027, 1, 1, hour, 0, 0, 0, time.UTC).Format(runTimeLayout)
+	return page{facts: map[string]any{"Date": began, "Varve": fmt.Sprint("varve commit", hour)}, sustained: results}
+}
+
+// ratesOf returns a result with 100 and 120 MB/s for Kafka, 77 for Varve, and 116 without compression.
+func ratesOf(load string) result {
+	return result{measure: named(load), bySystem: map[string][]figures{"varve": {{mbPerSecond: 77}},
+		"varve-raw": {{mbPerSecond: 116}}, "kafka": {{mbPerSecond: 100}, {mbPerSecond: 120}}}}
+}
+
+func firstTable(text string) string {
+	table, _, _ := strings.Cut(text, "\n## ")
+	return table
+}
+
 func TestTheFirstTableFollowsTheSections(t *testing.T) {
 	t.Parallel()
-	selection := searchFigure(selecting, mbPerSecond)
-	text := rendered(t, page{rows: []result{{measure: searchMeasure(), bySystem: map[string][]figures{
-		"varve": {{sideFigure("varve", selection): 120, sideFigure("kcat", selection): 30}}}}}}, "")
-	text = rendered(t, page{sustained: []result{{measure: named("live-8"), bySystem: map[string][]figures{
-		"varve": {{p50: 1, p99: 6}}, "kafka": {{p50: 1, p99: 4}}, "kafka-syncing": {{p50: 1, p99: 40}}}}}}, text)
-	wantIn(t, text,
-		"(#searching) | MB/s | kcat with jq | 4.00 | Varve |",
-		"(#live-8) | p99 ms | Kafka | 1.50 | Kafka |",
-		"(#max-rf3) | MB/s | Kafka | not measured | – |")
+	p := runOf(1, ratesOf("max-java"), result{measure: named("live-8"), bySystem: map[string][]figures{
+		"varve": {{p50: 1, p99: 6}}, "kafka": {{p50: 1, p99: 4}}, "kafka-syncing": {{p50: 1, p99: 40}}}})
+	p.rows = []result{{measure: named("replay-8"), bySystem: map[string][]figures{
+		"varve": {{mbPerSecond: 300}}, hardware: {{mbPerSecond: 400}}}}}
+	text := rendered(t, p, "")
+
+	wantIn(t, firstTable(text), "One run, begun on 2027-01-01 at 01:00:00 UTC:\nvarve commit1,",
+		"| MB/s | Kafka: 110 | 77.0 | 0.70 | Kafka | 116 | 1.05 | Varve, ranges overlap |",
+		"(#live-8-latency-at-10-mbs-one-broker) | p99 ms | Kafka: 4.00 | 6.00 | 1.50 | Kafka | – |",
+		"(#by-a-consumer) | MB/s | the store alone: 400 | 300 | 0.75 | the store alone | – |")
+	if rendered(t, page{}, text) != text {
+		t.Error("the page changes without new results")
+	}
+}
+
+func TestTheFirstTableLeavesOutOtherRunsAndFailures(t *testing.T) {
+	t.Parallel()
+	failed := ratesOf("max-batches")
+	failed.err = errors.New("deferred")
+	text := rendered(t, runOf(1, ratesOf("max-java"), ratesOf("max-rf3"), ratesOf("max-single"), failed), "")
+	table := firstTable(rendered(t, runOf(2, ratesOf("max-java")), text))
+
+	wantIn(t, table, "varve commit1,")
+	for line := range strings.Lines(table) {
+		isOfTheRun := strings.Contains(line, "(#max-rf3-") || strings.Contains(line, "(#max-single-")
+		if strings.Contains(line, "| 77.0 |") != isOfTheRun {
+			t.Errorf("wrong row: %s", line)
+		}
+	}
+}
+
+func TestASectionOfTheEarlierMethodSaysSoOnce(t *testing.T) {
+	t.Parallel()
+	text := rendered(t, page{}, rendered(t, page{}, "\n### max-1000\n\nits figures\n"))
+	if strings.Count(text, "free to defer compression") != 1 || !strings.Contains(text, "its figures") {
+		t.Error(text)
+	}
+}
+
+func TestDeferredCompressionFailsATurn(t *testing.T) {
+	t.Parallel()
+	for _, bytes := range []int{0, 4096} {
+		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+			fmt.Fprintln(w, "varve_tier_compression_deferred_bytes_total", bytes)
+		}))
+		t.Cleanup(server.Close)
+		b := &broker{binary: "varve", http: server.Listener.Addr().String()}
+		topic := &tieredTopic{deployment: &deployment{run: &run{broker: b}}}
+
+		if err := topic.checkNothingDeferred(); (err != nil) != (bytes > 0) {
+			t.Errorf("with %d deferred bytes: %v", bytes, err)
+		}
+	}
 }
 
 func TestComparisonHasRatiosTurnByTurn(t *testing.T) {

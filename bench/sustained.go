@@ -18,12 +18,14 @@ var bucketDir = flag.String("bucket-dir", "/dev/shm", "where sustained loads hav
 
 // A sustainedLoad runs for minutes on brokers with a bucket.
 type sustainedLoad struct {
+	title                  string // on the page
 	partitions, segmentMiB int
 	records                int // of a batch
 	// A saturating load has so many connections to each broker, and requests in flight on each. Without them it offers
 	// its rate to one broker.
 	conns, inflight int
 	rate            float64 // bytes per second; 0: liveRate
+	library         library // its clients saturate the brokers instead, in batches of their own
 	replicated      bool    // on three brokers instead of one
 	lz4             bool
 	tls             bool
@@ -31,9 +33,11 @@ type sustainedLoad struct {
 	countsDevice    bool     // its figures include the writes of the logs' device
 }
 
+func (l *sustainedLoad) saturates() bool { return l.conns > 0 || l.library != noLibrary }
+
 const (
-	liveRate          = 10e6 // bytes per second
-	maxSustainedTurns = 3
+	liveRate              = 10e6 // bytes per second
+	defaultSustainedPairs = 3
 
 	// A broker with a limit for its uploads defers no compression, so its rate lasts for ever. None reaches this one.
 	copyRateSetting, unreachedCopyRate = "remote.log.manager.copy.max.bytes.per.second", "10000000000"
@@ -49,45 +53,74 @@ var variants = map[string]struct{ title, setting string }{
 	"disk":           {"the disk alone", ""},
 }
 
-func sustainedMeasure(name, about, systems string, l sustainedLoad) measure {
+// measure returns l as a measure. The first of the systems is the one under test.
+func (l sustainedLoad) measure(name, systems, title, about string) measure {
+	l.title = title
 	return measure{name: name, about: about, systems: strings.Fields(systems), sustained: &l}
 }
 
 // sustained are the sustained loads of the page.
 func sustained() []measure {
-	of := sustainedMeasure
+	java := sustainedLoad{partitions: 12, segmentMiB: 8, records: smallBatch, replicated: true, lz4: true,
+		library: javaLibrary}
+	kcat := java
+	kcat.library = librdkafka
+	many := sustainedLoad{partitions: 12, segmentMiB: 32, records: 32, conns: replicatedConns, inflight: 1,
+		replicated: true, lz4: true}
+
 	few := sustainedLoad{partitions: 8, segmentMiB: 32, records: smallBatch}
 	tls, replay, erase, batches := few, few, few, few
 	tls.tls, replay.beside, erase.beside = true, replayHistory, eraseHistory
 	batches.conns, batches.inflight = 4, 5
-	const peers = " kafka kafka-syncing"
+	spread := sustainedLoad{partitions: spreadPartitions, segmentMiB: 4, records: smallBatch}
+	single := sustainedLoad{partitions: 64, segmentMiB: 8, records: 1, conns: 64, inflight: 1}
+	spreadSingle := sustainedLoad{partitions: spreadPartitions, segmentMiB: 4, records: 1, conns: 16, inflight: 5}
+
+	const both, peers = "varve varve-raw", " kafka kafka-syncing"
 	return []measure{
-		of("max-rf3", "80 saturating producers with one lz4 batch of 32 records in flight at each of three brokers, "+
-			"on 12 partitions with three replicas", "varve kafka", sustainedLoad{partitions: 12, segmentMiB: 32,
-			records: 32, conns: replicatedConns, inflight: 1, replicated: true, lz4: true}),
-		of("live-8", "10 MB/s in batches of 16 KiB to 8 partitions", "varve varve-untiered"+peers+" disk", few),
-		of("live-1000", "10 MB/s in batches of 16 KiB to 1,000 partitions", "varve"+peers,
-			sustainedLoad{partitions: spreadPartitions, segmentMiB: 4, records: smallBatch}),
-		of("live-tls", "`live-8` over TLS 1.3", "varve kafka", tls),
-		of("live-replay", "`live-8` beside a consumer that replays 100 MB/s from the bucket", "varve kafka", replay),
-		of("live-erase", "`live-8` beside erasures, one a turn, in all segments of another topic", "varve", erase),
-		of("max-single", "64 saturating producers with one record in flight each, on 64 partitions", "varve"+peers,
-			sustainedLoad{partitions: 64, segmentMiB: 8, records: 1, conns: 64, inflight: 1}),
-		of("max-batches", "4 saturating producers with 5 batches of 16 KiB in flight each, on 8 partitions",
-			"varve varve-raw"+peers, batches),
-		of("max-1000", "16 saturating producers with 5 records in flight each, on 1,000 partitions", "varve"+peers,
-			sustainedLoad{partitions: spreadPartitions, segmentMiB: 4, records: 1, conns: 16, inflight: 5}),
+		java.measure("max-java", both+" kafka", "Java producer and consumer, lz4, three replicas",
+			"One saturating Java producer and a consumer group, on 12 partitions with three replicas"),
+		kcat.measure("max-librdkafka", both+" kafka", "librdkafka producer and consumer, lz4, three replicas",
+			"One saturating kcat and a consumer group, on 12 partitions with three replicas"),
+		many.measure("max-rf3", both+" kafka", "240 synthetic producers, lz4, three replicas",
+			"80 saturating producers with one lz4 batch of 32 records in flight at each of three brokers, "+
+				"on 12 partitions with three replicas"),
+		few.measure("live-8", "varve varve-untiered"+peers+" disk", "Latency at 10 MB/s, one broker",
+			"10 MB/s in batches of 16 KiB to 8 partitions"),
+		spread.measure("live-1000", "varve"+peers, "Latency on 1,000 partitions",
+			"10 MB/s in batches of 16 KiB to 1,000 partitions"),
+		tls.measure("live-tls", "varve kafka", "Latency over TLS", "`live-8` over TLS 1.3"),
+		replay.measure("live-replay", "varve kafka", "Latency beside a replay",
+			"`live-8` beside a consumer that replays 100 MB/s from the bucket"),
+		erase.measure("live-erase", "varve", "Latency beside erasures",
+			"`live-8` beside erasures, one a turn, in all segments of another topic"),
+		single.measure("max-single", both+peers, "64 synthetic producers of single records, one broker",
+			"64 saturating producers with one record in flight each, on 64 partitions"),
+		batches.measure("max-batches", both+peers, "4 synthetic producers of 16 KiB batches, one broker",
+			"4 saturating producers with 5 batches of 16 KiB in flight each, on 8 partitions"),
+		spreadSingle.measure("max-1000", "varve"+peers, "Single records to 1,000 partitions",
+			"16 saturating producers with 5 records in flight each, on 1,000 partitions"),
 	}
 }
 
-// furtherSustained are those that are not on the page.
+// sustainedNamed returns a sustained load of the page.
+func sustainedNamed(name string) (measure, bool) {
+	for _, m := range sustained() {
+		if m.name == name {
+			return m, true
+		}
+	}
+	return measure{}, false
+}
+
+// furtherSustained are the sustained loads that are not on the page.
 func furtherSustained() []measure {
+	tls := sustainedLoad{partitions: 8, segmentMiB: 32, records: smallBatch, conns: 4, inflight: 5, tls: true}
+	small := sustainedLoad{partitions: spreadPartitions, segmentMiB: 4, records: 1, rate: 5e6, countsDevice: true}
 	return []measure{
-		sustainedMeasure("max-tls", "`max-batches` over TLS 1.3", "varve varve-raw kafka",
-			sustainedLoad{partitions: 8, segmentMiB: 32, records: smallBatch, conns: 4, inflight: 5, tls: true}),
-		sustainedMeasure("live-small", "5 MB/s in batches of 1 KiB to 1,000 partitions, with the device's writes",
-			"varve kafka",
-			sustainedLoad{partitions: spreadPartitions, segmentMiB: 4, records: 1, rate: 5e6, countsDevice: true}),
+		tls.measure("max-tls", "varve varve-raw kafka", "", "`max-batches` over TLS 1.3"),
+		small.measure("live-small", "varve kafka", "",
+			"5 MB/s in batches of 1 KiB to 1,000 partitions, with the device's writes"),
 	}
 }
 
@@ -100,23 +133,35 @@ type sustainedRun struct {
 	load          *sustainedLoad
 	logs, buckets string
 	brokers       map[string]*deployment // by product
-	quick         bool                   // the turns are those of -compare
+	jvm           *clientJVM             // nil unless the load has Java's clients
+	clients       []realClients
+	quick         bool // the turns are those of -compare
 }
 
 // measureSustained gives each system of m a warm-up, and then turns of length; 0: a minute.
 func (o options) measureSustained(base string, m measure, length time.Duration) (r result) {
 	r = result{measure: m, bySystem: map[string][]figures{}, timelines: map[string][]series{},
 		length: cmp.Or(length, time.Minute)}
+	jvm, err := o.startClientJVM(base, m.sustained)
+	if err != nil {
+		r.err = err
+		return r
+	}
 	s := &sustainedRun{options: o, load: m.sustained, logs: filepath.Join(base, m.name), buckets: bucketsOf(base),
-		brokers: map[string]*deployment{}}
+		brokers: map[string]*deployment{}, jvm: jvm}
 	r.err = s.measure(&r)
+	jvm.end()
 	s.kill()
 	r.err = errors.Join(r.err, os.RemoveAll(s.logs), os.RemoveAll(s.buckets))
 	return r
 }
 
-// kill ends the brokers, whose data nobody needs any more.
+// kill ends the clients and the brokers, whose data nobody needs any more.
 func (s *sustainedRun) kill() {
+	for _, c := range s.clients {
+		c.close()
+	}
+
 	// These calls fail if a broker has ended, which has failed its turn.
 	for _, d := range s.brokers {
 		if d.cluster != nil {
@@ -143,19 +188,12 @@ func (s *sustainedRun) measure(r *result) (err error) {
 		defer freeBuckets(s.buckets)()
 	}
 	for _, name := range order {
-		warmUp := r.length / 6
-		if name == "kafka" {
-			warmUp = r.length
-			if s.load.replicated { // three JVMs compile the same code
-				warmUp *= 2
-			}
-		}
-		if _, _, err := turns[name](warmUp); err != nil {
+		if _, _, err := turns[name](s.warmUpOf(name, r)); err != nil {
 			return fmt.Errorf("warm-up of %s: %w", name, err)
 		}
 	}
 
-	for turn := range min(s.pairs, maxSustainedTurns) {
+	for turn := range s.sustainedPairs {
 		for _, name := range order {
 			// No pretouch: a turn outlasts it, and freeing its pages may stall a virtual machine.
 			others := begin(s.pidsBeside(name)...)
@@ -174,6 +212,20 @@ func (s *sustainedRun) measure(r *result) (err error) {
 		slices.Reverse(order)
 	}
 	return nil
+}
+
+// warmUpOf returns the length of a system's warm-up. JVMs need their time however short the turns are.
+func (s *sustainedRun) warmUpOf(system string, r *result) time.Duration {
+	systems, forJVM := r.measure.systems, max(r.length, s.warm)
+	switch {
+	case system == "kafka" && s.load.replicated: // three JVMs compile the same code
+		return 2 * forJVM
+	case system == "kafka":
+		return forJVM
+	case s.jvm != nil && system == systems[0] && !slices.Contains(systems, "kafka"):
+		return forJVM
+	}
+	return r.length / 6
 }
 
 // productOf returns whose brokers a system uses.
@@ -218,6 +270,9 @@ func (s *sustainedRun) topicOf(name string) (*tieredTopic, error) {
 	t, err := newTieredTopic(s.brokers[product], name, s.load, setting)
 	if err == nil && s.load.beside != nil {
 		err = t.addHistory(s.historyBytes())
+	}
+	if err == nil && s.load.library != noLibrary {
+		err = s.openClients(t)
 	}
 	return t, err
 }

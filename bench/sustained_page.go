@@ -8,19 +8,38 @@ import (
 	"math"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
 )
 
-func sustainedHeading(name string) string { return "\n### " + name + "\n" }
+func sustainedHeading(m measure) string { return "\n### " + m.name + ": " + m.sustained.title + "\n" }
+
+// sustainedAnchor returns the link target that Markdown makes of a sustainedHeading.
+func sustainedAnchor(m measure) string {
+	words := strings.ToLower(m.name + " " + m.sustained.title)
+	return strings.ReplaceAll(notInAnchor.ReplaceAllString(words, ""), " ", "-")
+}
+
+var notInAnchor = regexp.MustCompile(`[^a-z0-9 -]`)
+
+// sustainedSection returns what a page has below the heading of m, whatever title that has there.
+func sustainedSection(text string, m measure) string {
+	// A heading without a title is from before the page's method had these two rules.
+	if section := sectionOf(text, "\n### "+m.name+"\n"); section != "" {
+		return "\nIn this run Varve was free to defer compression, and its CPU lacks that of Postgres.\n" + section
+	}
+	_, section, _ := strings.Cut(sectionOf(text, "\n### "+m.name+": "), "\n")
+	return section
+}
 
 func plotFile(r result) string { return "pictures/bench-" + r.measure.name + ".svg" }
 
 // renderSustained returns a section for each sustained load. Those without new results keep theirs of old.
 func (p *page) renderSustained(old string) (text string) {
 	for _, m := range sustained() {
-		section := cmp.Or(sectionOf(old, sustainedHeading(m.name)), "\n"+notMeasuredYet+"\n")
+		section := cmp.Or(sustainedSection(old, m), "\n"+notMeasuredYet+"\n")
 		if i := slices.IndexFunc(p.sustained, func(r result) bool { return r.measure.name == m.name }); i >= 0 {
 			r := p.sustained[i]
 			section = p.sustainedTable(r)
@@ -28,7 +47,7 @@ func (p *page) renderSustained(old string) (text string) {
 				section += fmt.Sprintf("\n![The p99 of each second](%s)\n", plotFile(r))
 			}
 		}
-		text += sustainedHeading(m.name) + section
+		text += sustainedHeading(m) + section
 	}
 	return text
 }
@@ -36,7 +55,7 @@ func (p *page) renderSustained(old string) (text string) {
 // writePlots writes the plots of sustained loads below dir.
 func (p *page) writePlots(dir string) (err error) {
 	for _, r := range p.sustained {
-		isOnPage := slices.ContainsFunc(sustained(), func(m measure) bool { return m.name == r.measure.name })
+		_, isOnPage := sustainedNamed(r.measure.name)
 		if isOnPage && len(r.timelines) > 0 {
 			path := filepath.Join(dir, plotFile(r))
 			err = errors.Join(err, os.MkdirAll(filepath.Dir(path), 0o755), os.WriteFile(path, plot(r), 0o644))
@@ -53,7 +72,7 @@ func (p *page) sustainedTable(r result) string {
 		len(r.bySystem[first]), r.length.Seconds(), p.facts["Date"], p.facts["Varve"], p.facts["Kafka"],
 		p.facts["Cores"], p.facts["CPU"], p.facts["FileSystem"])
 	for _, failure := range failuresOf([]result{r}) {
-		fmt.Fprintf(&b, "**Not measured:** %s\n\n", failure)
+		fmt.Fprintf(&b, "%s%s\n\n", failureMark, failure)
 	}
 	columns := slices.DeleteFunc([]string{mbPerSecond, p50, p99, p999, besideRate, cpuPerGB, backlogMB},
 		func(figure string) bool { return len(r.series(first, figure)) == 0 })

@@ -27,7 +27,7 @@ const (
 	cpuPerGB   = "CPU s per GB"
 	backlogMB  = "backlog growth, MB"
 	besideRate = "MB/s beside"
-	othersCPU  = "% of a core for the waiting brokers"
+	othersCPU  = "% of a core for the other system's idle brokers"
 )
 
 const (
@@ -35,6 +35,8 @@ const (
 	// the last backlogWindow.
 	backlogSlack, backlogWindow = 160e6, 4 * time.Second
 	backlogPoll                 = 250 * time.Millisecond
+	// minLeadIn is how long they run at least before a turn is measured: uploads follow them by about a second.
+	minLeadIn = 2 * time.Second
 )
 
 // A tieredTopic is what one system of a sustained load writes to.
@@ -47,6 +49,7 @@ type tieredTopic struct {
 	frames  jsonFrames // of turns
 	filler  jsonFrames
 	history *tieredTopic // for the sideLoad
+	clients realClients  // nil unless the load has a library
 	erased  int          // keys
 
 	acked    atomic.Int64 // records
@@ -68,6 +71,9 @@ func newTieredTopic(d *deployment, name string, l *sustainedLoad, setting string
 		"segment.bytes": new(fmt.Sprint(l.segmentMiB << 20))}
 	if d.binary != "" {
 		configs["varve.tier.compression"] = new("zstd") // the default, which main turns off
+	}
+	if l.library != noLibrary { // the consumer reads from the disk, as it would with the default retention
+		configs["local.retention.bytes"] = configs["segment.bytes"]
 	}
 	if key, value, ok := strings.Cut(setting, "="); ok {
 		configs[key] = &value
@@ -95,7 +101,7 @@ func newTieredTopic(d *deployment, name string, l *sustainedLoad, setting string
 func (t *tieredTopic) fill(bytes func(partition int) int) error {
 	conns := 1
 	if t.replicated { // Kafka waits for its followers before it reads a connection's next request
-		conns = t.conns
+		conns = replicatedConns
 	}
 
 	var all errgroup.Group
@@ -136,21 +142,27 @@ func (t *tieredTopic) uploaded() (records int64, err error) {
 	if !t.tiered {
 		return 0, nil
 	}
+	last, err := t.sumOfOffsets(latestTiered)
+	return last + int64(t.partitions), err
+}
+
+// sumOfOffsets adds what ListOffsets answers for a timestamp in all partitions.
+func (t *tieredTopic) sumOfOffsets(timestamp int64) (sum int64, err error) {
 	for _, l := range t.leaders {
 		c, err := dial(l.addr)
 		if err != nil {
 			return 0, err
 		}
-		last, err := c.offsetsOf(t.name, l.partitions, latestTiered)
+		offsets, err := c.offsetsOf(t.name, l.partitions, timestamp)
 		c.Close()
 		if err != nil {
 			return 0, err
 		}
-		for _, offset := range last {
-			records += offset + 1
+		for _, offset := range offsets {
+			sum += offset
 		}
 	}
-	return records, nil
+	return sum, nil
 }
 
 // maxWaiting returns how many records may be outside the bucket while nothing is uploaded.
@@ -162,27 +174,33 @@ func (t *tieredTopic) maxWaiting() int64 {
 // settle waits until uploads have ended, so that they do not fall into another system's turn.
 func (t *tieredTopic) settle() error {
 	defer syscall.Sync()
-	before := int64(-1)
-	return testwait.Retry(turnTimeout, 1500*time.Millisecond, func() error {
+	const quietTime = 1500 * time.Millisecond // brokers look for uploads every second
+	last, changed := int64(-1), time.Now()
+	return testwait.Retry(turnTimeout, backlogPoll, func() error {
 		now, err := t.uploaded()
-		if err == nil && t.tiered && (now != before || t.acked.Load()-now > t.maxWaiting()) {
-			err = fmt.Errorf("the bucket has %d of %d records", now, t.acked.Load())
+		if err != nil || !t.tiered {
+			return err
 		}
-		before = now
-		return err
+		if now != last {
+			last, changed = now, time.Now()
+		}
+		if time.Since(changed) < quietTime || t.acked.Load()-now > t.maxWaiting() {
+			return fmt.Errorf("the bucket has %d of %d records", now, t.acked.Load())
+		}
+		return nil
 	})
 }
 
 func (t *tieredTopic) turn(length time.Duration) (f figures, requests []pacedRequest, err error) {
 	f = figures{}
 	err = t.whileLoaded(f, func(context.Context) error {
-		if t.conns == 0 {
+		if !t.saturates() {
 			return t.measure(f, func() (err error) {
 				requests, err = t.offer(length)
 				return err
 			})
 		}
-		time.Sleep(length / 6) // until the backlog has its size
+		time.Sleep(max(length/6, minLeadIn)) // until the backlog has its size
 		return t.measure(f, func() error {
 			time.Sleep(length)
 			return nil
@@ -222,7 +240,7 @@ func (t *tieredTopic) whileLoaded(f figures, work func(context.Context) error) e
 			return err
 		})
 	}
-	if t.conns > 0 {
+	if t.saturates() {
 		t.saturate(ctx, others)
 	}
 
@@ -238,26 +256,53 @@ func (t *tieredTopic) whileLoaded(f figures, work func(context.Context) error) e
 // measure adds the figures of work to f.
 func (t *tieredTopic) measure(f figures, work func() error) error {
 	const mbPerRecord = recordSize / 1e6
-	before, err := t.uploaded()
-	device, cpuBefore := beginDevice(t.dir), t.cpu()
-	acked, began := t.acked.Load(), time.Now()
-	err = errors.Join(err, work())
-	wall, cpu := time.Since(began).Seconds(), t.cpu()-cpuBefore
-	mb := float64(t.acked.Load()-acked) * mbPerRecord
-	after, failed := t.uploaded()
-	uploadedMB := float64(after-before) * mbPerRecord
+	device := beginDevice(t.dir)
+	before, err := t.progress()
+	if err != nil {
+		return err
+	}
+	if err := work(); err != nil {
+		return err
+	}
+	after, err := t.progress()
+	if err != nil {
+		return err
+	}
+
+	wall, cpu := after.at.Sub(before.at).Seconds(), after.cpu-before.cpu
+	mb := float64(after.acked-before.acked) * mbPerRecord
+	uploadedMB := float64(after.uploaded-before.uploaded) * mbPerRecord
+	consumedMB := float64(after.consumed-before.consumed) * mbPerRecord
 
 	f[mbPerSecond], f[cpuPerGB] = mb/wall, 1000*cpu/mb
 	if t.tiered {
 		f[backlogMB] = mb - uploadedMB
 	}
-	if t.conns > 0 {
-		f[mbPerSecond] = min(mb, uploadedMB) / wall
+	if t.saturates() {
+		f[mbPerSecond] = min(mb, uploadedMB, consumedMB) / wall
 	}
 	if t.countsDevice {
 		device.end(f, wall, mb*1e6)
 	}
-	return errors.Join(err, failed)
+	return nil
+}
+
+// A progress is how far a tieredTopic has come.
+type progress struct {
+	at                        time.Time
+	cpu                       float64 // seconds
+	acked, consumed, uploaded int64   // records
+}
+
+func (t *tieredTopic) progress() (p progress, err error) {
+	p.cpu = t.cpu()
+	p.consumed, err = t.pollClients()
+	if err != nil {
+		return p, err
+	}
+	p.at, p.acked = time.Now(), t.acked.Load()
+	p.uploaded, err = t.uploaded()
+	return p, err
 }
 
 // produceAddress returns where the load's producers reach a leader.
@@ -278,7 +323,7 @@ func (t *tieredTopic) offer(length time.Duration) ([]pacedRequest, error) {
 	return requests, err
 }
 
-// saturate starts producers that are as fast as the uploads allow, until ctx ends.
+// saturate starts producers that are as fast as the uploads and the consumer allow, until ctx ends.
 func (t *tieredTopic) saturate(ctx context.Context, all *errgroup.Group) {
 	all.Go(func() error {
 		for recent := []int64{}; ctx.Err() == nil; {
@@ -287,7 +332,16 @@ func (t *tieredTopic) saturate(ctx context.Context, all *errgroup.Group) {
 				return err
 			}
 			recent = append(recent[max(0, len(recent)-int(backlogWindow/backlogPoll)):], now)
-			t.maxAcked.Store(now + t.maxWaiting() + now - recent[0])
+			limit := now + t.maxWaiting() + now - recent[0]
+			if t.clients != nil {
+				consumed, err := t.pollClients()
+				if err != nil {
+					return err
+				}
+				limit = min(limit, consumed+maxConsumerLag)
+			}
+			t.maxAcked.Store(limit)
+
 			select {
 			case <-ctx.Done():
 			case <-time.After(backlogPoll):
@@ -295,13 +349,16 @@ func (t *tieredTopic) saturate(ctx context.Context, all *errgroup.Group) {
 		}
 		return nil
 	})
+	if t.clients != nil {
+		all.Go(func() error { return t.produceWithClients(ctx) })
+	}
 	for n := range t.conns * len(t.leaders) {
 		l := t.leaders[n%len(t.leaders)]
 		next := t.producer(l)
 		all.Go(func() error {
 			return pipeline(t.produceAddress(l), t.inflight, math.MaxInt32, func(i int) []byte {
 				for ; ctx.Err() == nil; time.Sleep(backlogPoll / 10) {
-					if t.acked.Load() <= t.maxAcked.Load() {
+					if t.mayProduce() {
 						return next(i)
 					}
 				}
@@ -310,6 +367,8 @@ func (t *tieredTopic) saturate(ctx context.Context, all *errgroup.Group) {
 		})
 	}
 }
+
+func (t *tieredTopic) mayProduce() bool { return t.acked.Load() <= t.maxAcked.Load() }
 
 // jsonFrames are produce requests with generated orders. They repeat too far apart for a compressor to notice.
 type jsonFrames struct {
@@ -323,21 +382,31 @@ const jsonKeys = 4096
 
 func jsonKey(i int) string { return fmt.Sprintf("%04d", i%jsonKeys) }
 
+// jsonValues returns a source of values: generated orders, cut into pieces of recordSize.
+func jsonValues(seed uint64) (next func() []byte) {
+	random, at := rand.New(rand.NewPCG(1, seed)), tableYearStart
+	var text []byte
+	return func() (value []byte) {
+		at = at.Add(time.Second)
+		for len(text) < recordSize {
+			order, _ := json.Marshal(newTableOrder(random, at)) // it has no value that fails
+			text = append(text, order...)
+		}
+		value, text = text[:recordSize], text[recordSize:]
+		return value
+	}
+}
+
 func newJSONFrames(topic string, records int, lz4 bool) (f jsonFrames) {
 	var compressor kgo.Compressor
 	if lz4 {
 		compressor, _ = kgo.DefaultCompressor(kgo.Lz4Compression()) // fails only for an unknown codec
 	}
-	random, n := rand.New(rand.NewPCG(1, uint64(records))), 0
-	var text []byte
+	next, n := jsonValues(uint64(records)), 0
 	for n < jsonKeys {
 		f.all = append(f.all, produceFrame(topic, 0, buildKeyedBatch(records, compressor, func() (key, value []byte) {
-			for n++; len(text) < recordSize; {
-				order, _ := json.Marshal(newTableOrder(random, tableYearStart.Add(time.Duration(n)*time.Second)))
-				text = append(text, order...)
-			}
-			value, text = text[:recordSize], text[recordSize:]
-			return []byte(jsonKey(n)), value
+			n++
+			return []byte(jsonKey(n)), next()
 		})))
 	}
 	f.batchBytes = len(slices.Concat(f.all...))/len(f.all) - len(produceFrame(topic, 0, nil))
