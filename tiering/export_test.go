@@ -98,6 +98,9 @@ func (m *Manager) MergeOnce(ctx context.Context) { _ = m.merger.MergePass(ctx) }
 // Deferral returns what decides whether uploads compress.
 func (m *Manager) Deferral() *tier.Deferral { return &m.state.Deferral }
 
+// SampleCPU takes a sample of Config.CPUUsage as if it were that time.
+func (m *Manager) SampleCPU(now time.Time) { m.state.SampleCPU(now) }
+
 // CompactOnce runs a pass over p if one is due, while Run does not.
 func (m *Manager) CompactOnce(ctx context.Context, p tier.Partition) error {
 	_, err := m.compactor.Compact(ctx, p)

@@ -39,6 +39,7 @@ func (m *Manager) jobs() []jobs.Job {
 		{Name: "trim", Every: min(task, retention), RunOnce: m.trimDisks},
 		{Name: "space", Every: time.Second, Wake: written, RunOnce: func(context.Context) error {
 			m.trimmer.RelieveQuickly()
+			m.state.SampleCPU(time.Now()) // here, because this job never waits for Postgres or the bucket
 			return nil
 		}},
 		{Name: "retention", Every: retention, RunOnce: m.enforcer.RetainPass},

@@ -14,6 +14,7 @@ import (
 	"varve/backup"
 	"varve/internal/admin"
 	"varve/internal/admin/liveness"
+	"varve/internal/base/cpu"
 	"varve/internal/base/logging"
 	"varve/internal/base/spill"
 	"varve/internal/bucket/buckets"
@@ -91,7 +92,7 @@ func (b *broker) wireTier(ctx context.Context, self metadata.BrokerID, node *mem
 
 	// A cluster without a bucket has retention all the same.
 	b.tier = tiering.New(tiering.Config{Self: self, ClusterID: b.cluster, Owner: b.owner, Bucket: bucket,
-		Manifest: b.store, Ledger: b.store, Now: b.clock.Now, Meter: b.meter,
+		Manifest: b.store, Ledger: b.store, Now: b.clock.Now, Meter: b.meter, CPUUsage: cpu.ReadUsage,
 		Memory: &b.memory, Hub: &b.replication, Commits: b.commits, Disk: b.disks.Ledger(),
 		TaskInterval: b.cfg.TierTaskInterval, RetentionInterval: b.cfg.RetentionCheckInterval,
 		Incarnations: func(ctx context.Context) (func(uuid.UUID) (int, bool), error) {

@@ -25,6 +25,8 @@ type Storage struct {
 	AwaitsMerge func(b *segment.Built) bool
 	// Policy returns that of b. It may be nil.
 	Policy func(b *segment.Built) UploadPolicy
+	// Compressed is told the size of each segment that has been compressed. It may be nil.
+	Compressed func(level segment.Level, bytes int64)
 	// Degraded is told why a segment is stored without TaskCompress or TaskClass. Both only save
 	// money, so neither may hold up an upload. It must be set if one of the others is.
 	Degraded func(task string, cause error)
@@ -33,10 +35,11 @@ type Storage struct {
 	FilterMemory *memory.Pool // for building them; may be nil
 }
 
-// An UploadPolicy says whether a segment is compressed now, and who learns how fast its upload goes. The zero value
-// compresses, and measures nothing.
+// An UploadPolicy says whether and how a segment is compressed now, and who learns how fast its upload goes. The zero
+// value compresses at the default level, and measures nothing.
 type UploadPolicy struct {
 	DeferCompression     bool
+	Level                segment.Level
 	Compressing, Sending *Meter
 }
 
@@ -83,10 +86,14 @@ func (s Storage) compress(ctx context.Context, b *segment.Built, policy UploadPo
 	}
 
 	policy.Compressing.Begin(time.Now())
-	object, err := b.Compress(ctx, s.Scratch)
+	object, err := b.Compress(ctx, policy.Level, s.Scratch)
 	policy.Compressing.End(time.Now(), b.Segment.LogBytes)
 	if object == nil {
 		return b.Log, func() {}, err
+	}
+
+	if s.Compressed != nil {
+		s.Compressed(policy.Level, b.Segment.LogBytes)
 	}
 	return object, object.Close, nil
 }

@@ -35,9 +35,11 @@ func pays(stored, content int64) bool { return stored*10 <= content*9 }
 
 // Compress returns the compressed .log object of b, which the caller closes, and describes it in b's
 // bundle. If that does not pay, or fails, it returns nil and b stays as it is.
-func (b *Built) Compress(ctx context.Context, scratch Scratch) (object *Spool, err error) {
+func (b *Built) Compress(ctx context.Context, level Level, scratch Scratch) (object *Spool, err error) {
 	size := b.Segment.LogBytes
-	if worth, err := isCompressible(b.Log, size); !worth || err != nil {
+	buf := make([]byte, min(size, maxFrameBytes))
+	if worth, err := isCompressible(b.Log, size, level, buf); !worth || err != nil {
+		handledBytes.Add(size)
 		return nil, err
 	}
 	out := &Spool{scratch: scratch}
@@ -50,7 +52,6 @@ func (b *Built) Compress(ctx context.Context, scratch Scratch) (object *Spool, e
 	var ends []int64
 	var frame []byte
 	var storedCRC, contentCRC uint32
-	buf := make([]byte, min(size, maxFrameBytes))
 	for _, c := range b.units() {
 		// Frames of equal size: a small last one would compress badly.
 		at, end := int64(c.Position), int64(c.end())
@@ -62,12 +63,13 @@ func (b *Built) Compress(ctx context.Context, scratch Scratch) (object *Spool, e
 			at += int64(len(content))
 
 			// The object will be the only copy. So the checksum is taken of what readers will get.
-			frame = encodeFrame(frame, content)
-			if err := decodeFrames(content, frame); err != nil {
+			frame = level.encodeFrame(frame, content)
+			timers[level].Time(func() { err = decodeFrames(content, frame) })
+			if err != nil {
 				return nil, err
 			}
 			contentCRC = crc32.Update(contentCRC, objstore.Castagnoli, content)
-			storedCRC = crc32.Update(storedCRC, objstore.Castagnoli, frame)
+			storedCRC = addFrameCRC(storedCRC, frame)
 			if err := out.append(frame, float64(at)/float64(size)); err != nil {
 				return nil, err
 			}
@@ -85,23 +87,29 @@ func (b *Built) Compress(ctx context.Context, scratch Scratch) (object *Spool, e
 	return out, nil
 }
 
-// isCompressible compresses samples from all over a segment.
-func isCompressible(log io.ReaderAt, size int64) (bool, error) {
+// isCompressible compresses samples from all over a segment. It reads them into buf, which has room for one.
+func isCompressible(log io.ReaderAt, size int64, level Level, buf []byte) (bool, error) {
 	if size <= sampleBytes {
 		return size >= minCompressBytes, nil
 	}
 	var stored int64
 	var frame []byte
-	sample := make([]byte, sampleBytes)
+	sample := buf[:sampleBytes]
 	samples := min(size>>20+1, maxSamples)
 	for i := range samples {
 		if err := readFullAt(log, sample, (size-sampleBytes)*(2*i+1)/(2*samples)); err != nil {
 			return false, err
 		}
-		frame = encodeFrame(frame, sample)
+		frame = level.encodeFrame(frame, sample)
 		stored += int64(len(frame))
+
+		// The other samples cannot change the verdict once it holds with the worst of them.
+		worst := (samples - 1 - i) * (frameHeaderBytes + sampleBytes + maxFrameOverhead)
+		if pays(stored+worst, samples*sampleBytes) {
+			return true, nil
+		}
 	}
-	return pays(stored, samples*sampleBytes), nil
+	return false, nil
 }
 
 // readFullAt is ReadAt without the io.EOF that may come with the last bytes.

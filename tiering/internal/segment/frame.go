@@ -27,14 +27,6 @@ const (
 	maxFrameOverhead = 1 << 10
 )
 
-// encoder is shared, so that all uploads together take at most half of the cores, and 3 MB for each.
-var encoder = sync.OnceValue(func() *zstd.Encoder {
-	e, _ := zstd.NewWriter(nil, zstd.WithEncoderConcurrency(min(cpu.BackgroundCores(), 8)),
-		zstd.WithEncoderLevel(zstd.SpeedDefault), zstd.WithAllLitEntropyCompression(true),
-		zstd.WithWindowSize(maxFrameBytes), zstd.WithSingleSegment(true), zstd.WithLowerEncoderMem(true))
-	return e // the options are valid
-})
-
 // decoder ignores zstd's own checksum, which is there for the zstd program: frames and chunks have a CRC.
 var decoder = sync.OnceValue(func() *zstd.Decoder {
 	d, _ := zstd.NewReader(nil, zstd.WithDecoderConcurrency(min(cpu.Cores(), 16)),
@@ -44,12 +36,23 @@ var decoder = sync.OnceValue(func() *zstd.Decoder {
 
 var errFrame = fmt.Errorf("%w: a compressed frame is damaged or cut short", objstore.ErrChecksum)
 
+// encodeFrame is Level.encodeFrame at the default level.
+func encodeFrame(buf, content []byte) []byte { return DefaultLevel.encodeFrame(buf, content) }
+
 // encodeFrame returns a header and the frame of content, in the memory of buf.
-func encodeFrame(buf, content []byte) []byte {
+func (l Level) encodeFrame(buf, content []byte) []byte {
 	out := append(buf[:0], make([]byte, frameHeaderBytes)...)
-	yield.During(func() { out = encoder().EncodeAll(content, out) })
+	out = l.appendZstd(out, content)
 	putFrameHeader(out, nil, len(content))
 	return out
+}
+
+// addFrameCRC returns the CRC-32C of the bytes that have crc, followed by frame. The frame's header has that of most of
+// its bytes, so they are not read again.
+func addFrameCRC(crc uint32, frame []byte) uint32 {
+	head := Chunk{CRC32C: crc32.Update(crc, objstore.Castagnoli, frame[:12])}
+	rest := Chunk{CRC32C: binary.BigEndian.Uint32(frame[8:]), Length: int32(len(frame) - 12)}
+	return JoinedCRC([]Chunk{head, rest})
 }
 
 // putFrameHeader fills in the header at the start of out. The frame follows it in out, and goes on in rest.

@@ -8,6 +8,7 @@ import (
 	"github.com/google/uuid"
 	"github.com/prometheus/client_golang/prometheus"
 
+	"varve/internal/base/cpu"
 	"varve/internal/base/memory"
 	"varve/internal/base/reserve"
 	"varve/internal/bucket/cost"
@@ -118,6 +119,8 @@ type Config struct {
 	Commits *commits.Queue
 	// Meter gets the bytes that a Reader downloads and serves, for the cost report. nil: they are not reported.
 	Meter *cost.Meter
+	// CPUUsage tells uploads whether CPU is spare for the default level of compression. nil: it always is.
+	CPUUsage func() cpu.Usage
 }
 
 const (

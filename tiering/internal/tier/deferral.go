@@ -23,12 +23,13 @@ const (
 	maxClockLead = time.Hour
 )
 
-// A Deferral decides when uploads leave compression to a later rewrite: while they are behind, and compression is what
-// holds them up. If the bucket does, larger objects would make it worse. It is safe for concurrent use.
+// A Deferral decides when uploads leave compression to a later rewrite: while they are behind even at the fastest
+// level, and compression is what holds them up. If the bucket does, larger objects would make it worse. It is safe for
+// concurrent use.
 type Deferral struct {
 	// Interval is how often sealed segments are looked for. A backlog builds up for that long in any case.
 	Interval time.Duration
-	// Compressing counts the bytes of segments, and Sending those of their objects.
+	// Compressing counts the bytes of segments at the fastest level, and Sending those of all objects.
 	Compressing, Sending manifest.Meter
 
 	mu struct {
@@ -36,7 +37,9 @@ type Deferral struct {
 		uploading      int       // partitions
 		lowest         int64     // backlog since the last break of uploads
 		lowestAt       time.Time // zero: there is no sample since then
+		usedDefault    bool      // since lowestAt, an upload has begun at the default level
 		behindUntil    time.Time
+		deferUntil     time.Time // they are behind at the fastest level
 		suspendedUntil time.Time
 	}
 }
@@ -62,12 +65,32 @@ func (d *Deferral) EndUploads(othersWait bool) {
 func (d *Deferral) NoteBacklog(now time.Time, bytes int64) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	switch m := &d.mu; {
-	case m.lowestAt.IsZero() || bytes < max(m.lowest, minBacklog):
-		m.lowest, m.lowestAt = bytes, now
-	case now.Sub(m.lowestAt) >= behindAfter*d.Interval:
+	m := &d.mu
+	if !m.lowestAt.IsZero() && bytes >= max(m.lowest, minBacklog) {
+		if now.Sub(m.lowestAt) < behindAfter*d.Interval {
+			return
+		}
 		m.behindUntil = now.Add(behindFor * d.Interval)
+		if !m.usedDefault {
+			m.deferUntil = m.behindUntil
+			return
+		}
 	}
+
+	// All is well, or the fastest level gets its own try from here on.
+	m.lowest, m.lowestAt = bytes, now
+	m.usedDefault = false
+}
+
+// ChooseLevel returns the level for an upload that begins now, and notes it.
+func (d *Deferral) ChooseLevel(now time.Time, cpuIsShort bool) segment.Level {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if cpuIsShort || now.Before(d.mu.behindUntil) {
+		return segment.FastestLevel
+	}
+	d.mu.usedDefault = true
+	return segment.DefaultLevel
 }
 
 // IsBehind reports whether uploads do not keep up, for whatever reason.
@@ -93,7 +116,7 @@ func (d *Deferral) Applies(now time.Time) bool {
 
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return now.Before(d.mu.behindUntil) && !now.Before(d.mu.suspendedUntil)
+	return now.Before(d.mu.deferUntil) && !now.Before(d.mu.suspendedUntil)
 }
 
 // defersCompression reports whether the upload of row, a segment of p, defers compression.
@@ -122,13 +145,21 @@ func (s *State) mayCompressLater(p Partition, row *metadata.RemoteSegment) bool 
 	return row.LogBytes <= s.MaxRewriteBytes() // 0 while merges are off
 }
 
-// uploadPolicy returns how the upload of b, a segment of p, takes part in the Deferral. Rewrites do not, because
-// they have a rate limit, nor do small segments, which measure only latency.
+// uploadPolicy returns how b, a segment of p, is compressed, and takes part in the Deferral. Rewrites are not urgent,
+// and have a rate limit: they keep the default level, and take no part.
 func (s *State) uploadPolicy(p Partition, b *segment.Built) manifest.UploadPolicy {
-	isUpload := b.Lineage != nil && b.Lineage.Cause == metadata.CauseUpload
-	if !isUpload || b.Segment.LogBytes < segment.MinDeferredBytes {
+	if b.Lineage == nil || b.Lineage.Cause != metadata.CauseUpload {
 		return manifest.UploadPolicy{}
 	}
-	return manifest.UploadPolicy{DeferCompression: s.defersCompression(p, &b.Segment),
-		Compressing: &s.Deferral.Compressing, Sending: &s.Deferral.Sending}
+	policy := manifest.UploadPolicy{Level: s.uploadLevel(time.Now())}
+	if b.Segment.LogBytes < segment.MinDeferredBytes { // it would measure only latency
+		return policy
+	}
+
+	policy.DeferCompression = s.defersCompression(p, &b.Segment)
+	policy.Sending = &s.Deferral.Sending
+	if policy.Level == segment.FastestLevel { // deferring has to gain over this level
+		policy.Compressing = &s.Deferral.Compressing
+	}
+	return policy
 }

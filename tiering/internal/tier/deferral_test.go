@@ -3,6 +3,9 @@ package tier
 import (
 	"testing"
 	"time"
+
+	"varve/metadata"
+	"varve/tiering/internal/segment"
 )
 
 // measured returns a Deferral that has seen these rates, in bytes per second.
@@ -50,6 +53,51 @@ func TestWhenCompressionIsDeferred(t *testing.T) {
 		if got != c.want {
 			t.Errorf("%s: %s, want %s", c.name, got, c.want)
 		}
+	}
+}
+
+func TestTheFastestLevelComesBeforeDeferral(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		name       string
+		cpuIsShort bool
+		backlogs   []int64 // MiB, one each second
+		want       string  // default, fastest, or x for deferred
+	}{
+		{"it falls behind, too", false, []int64{100, 110, 120, 130, 140}, "ddffx"},
+		{"it catches up slowly", false, []int64{100, 150, 200, 190, 180, 170}, "ddffff"},
+		{"it was in use already", true, []int64{100, 110, 120}, "ffx"},
+		{"the backlog is gone", false, []int64{100, 110, 120, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0}, "ddffffffffffd"},
+	} {
+		d, got := measured(100, 1000), ""
+		for i, backlog := range c.backlogs {
+			now := time.Unix(int64(1000+i), 0)
+			d.NoteBacklog(now, backlog<<20)
+			choice := d.ChooseLevel(now, c.cpuIsShort).String()[:1]
+			if d.Applies(now) {
+				choice = "x"
+			}
+			got += choice
+		}
+		if got != c.want {
+			t.Errorf("%s: %s, want %s", c.name, got, c.want)
+		}
+	}
+}
+
+func TestOnlyTheFastestLevelIsComparedWithTheBucket(t *testing.T) {
+	t.Parallel()
+	var s State
+	var b segment.Built
+	b.Lineage = &segment.Lineage{Cause: metadata.CauseUpload}
+	b.Segment.LogBytes = segment.MinDeferredBytes
+	if policy := s.uploadPolicy(nil, &b); policy.Compressing != nil {
+		t.Errorf("with spare CPU: %+v", policy)
+	}
+
+	s.Deferral.mu.behindUntil = time.Now().Add(time.Hour)
+	if policy := s.uploadPolicy(nil, &b); policy.Compressing == nil {
+		t.Errorf("while uploads are behind: %+v", policy)
 	}
 }
 

@@ -26,6 +26,7 @@ type metrics struct {
 	Deleted         prometheus.Counter
 	Repaired        prometheus.Counter
 	merges, mergedB prometheus.Counter
+	compressedB     *prometheus.CounterVec
 	deferredB       prometheus.Counter
 	caughtUpB       prometheus.Counter
 	Activities      activities
@@ -74,6 +75,9 @@ func newMetrics(reg prometheus.Registerer) *metrics {
 		merges: counter("merged_segments_total", "Small segments in the bucket that became part of larger ones."),
 		mergedB: counter("merged_bytes_total",
 			"Bytes of segments and bundles that were written to the bucket again to merge small segments."),
+		compressedB: prometheus.NewCounterVec(prometheus.CounterOpts{Name: "varve_tier_compression_bytes_total",
+			Help: "Bytes of segments that were compressed, by level: default, or fastest while CPU is short or " +
+				"uploads are behind."}, []string{"level"}),
 		deferredB: counter("compression_deferred_bytes_total",
 			"Bytes of segments that were uploaded without compression because uploads were behind."),
 		caughtUpB: counter("compression_caught_up_bytes_total",
@@ -81,10 +85,12 @@ func newMetrics(reg prometheus.Registerer) *metrics {
 	}
 	m.Degraded.WithLabelValues(manifest.TaskCompress)
 	m.Degraded.WithLabelValues(manifest.TaskClass)
+	m.Compressed(segment.DefaultLevel, 0)
+	m.Compressed(segment.FastestLevel, 0)
 	if reg != nil {
 		reg.MustRegister(m.segments, m.bytes, m.seconds, m.Errors, m.LagBytes, m.LagSegments, m.Failing, m.trims,
 			m.trimmedB, m.Relieved, m.Deleted, m.Repaired, m.merges, m.mergedB, m.Retention, m.Withheld, m.Degraded,
-			m.Shortfall, m.deferredB, m.caughtUpB)
+			m.Shortfall, m.compressedB, m.deferredB, m.caughtUpB)
 	}
 	return m
 }
@@ -97,6 +103,10 @@ func (m *metrics) Uploaded(s metadata.RemoteSegment, took time.Duration) {
 	if segment.IsDeferred(&s) {
 		m.deferredB.Add(float64(s.LogBytes))
 	}
+}
+
+func (m *metrics) Compressed(level segment.Level, bytes int64) {
+	m.compressedB.WithLabelValues(level.String()).Add(float64(bytes))
 }
 
 func (m *metrics) Merged(parts []metadata.RemoteSegment, s metadata.RemoteSegment) {

@@ -78,6 +78,7 @@ type State struct {
 	Copies     Copies // set before the first use
 	Removed    Removals
 
+	headroom    headroom
 	degradedLog rate.Sometimes
 }
 

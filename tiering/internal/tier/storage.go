@@ -81,6 +81,7 @@ func (s *State) storageOf(tp metadata.TopicPartition) (storage manifest.Storage)
 		return b.Lineage != nil && awaitsMerge(c, &b.Segment, b.Lineage.Cause, s.MaxMergedBytes(p), s.Now())
 	}
 	storage.Policy = func(b *segment.Built) manifest.UploadPolicy { return s.uploadPolicy(p, b) }
+	storage.Compressed = s.Metrics.Compressed
 	storage.Degraded = func(task string, cause error) {
 		s.Metrics.Degraded.WithLabelValues(task).Inc()
 		s.degradedLog.Do(func() {
