@@ -27,6 +27,8 @@ type syncer struct {
 		dirty  []*Log // each once: Log.sync.queued
 		closed bool
 	}
+	around atomic.Pointer[func(publish func())] // see Dir.AroundPublish
+
 	told bool // Failed was called
 	cost syncCost
 
@@ -40,6 +42,11 @@ func newSyncer(d *Dir) *syncer {
 	}
 	return s
 }
+
+// AroundPublish has around call publish, which tells the owners of the logs that one sync has made durable. So these can
+// do their work for all of them at once. around holds up the next sync, so it must not block. It may be called
+// concurrently.
+func (d *Dir) AroundPublish(around func(publish func())) { d.syncer.around.Store(&around) }
 
 // enqueue says that l has something to make durable.
 func (s *syncer) enqueue(l *Log) {
@@ -129,9 +136,7 @@ func (s *syncer) round(dirty []*Log) {
 
 	if len(s.small) > 0 && s.d.Failure() == nil {
 		n := s.d.journal.commit(s.small)
-		for i := range n {
-			s.conclude(&s.small[i], nil)
-		}
+		s.publish(s.small[:n])
 		s.large = append(s.large, s.small[n:]...)
 	}
 	s.syncFiles(s.large)
@@ -159,19 +164,28 @@ func (s *syncer) syncFiles(samples []syncSample) {
 	case whole:
 		s.commitAll(samples)
 	case len(samples) == 1:
-		s.commit(&samples[0])
+		s.commit(samples)
 	default:
-		inParallel(len(samples), func(i int) { s.commit(&samples[i]) })
+		inParallel(len(samples), func(i int) { s.commit(samples[i : i+1]) })
 	}
 	s.cost.learn(whole, len(samples), time.Since(start))
 }
 
-// commit makes one log durable and publishes it.
-func (s *syncer) commit(sample *syncSample) {
+// commit makes the one log of one durable, and publishes it.
+func (s *syncer) commit(one []syncSample) {
 	if s.d.Failure() != nil {
 		return // never again: pages of a failed fsync may count as clean
 	}
-	s.conclude(sample, sample.persist())
+
+	err := one[0].persist()
+	switch {
+	case errors.Is(err, errDropped):
+		// The log was truncated or removed meanwhile, which queued it again if anything is left.
+	case err != nil:
+		s.d.fail(err)
+	default:
+		s.publish(one)
+	}
 }
 
 // commitAll makes all of the logs durable with one system call.
@@ -195,19 +209,26 @@ func (s *syncer) commitAll(samples []syncSample) {
 		}
 		raise(&sample.active.journal.synced, int64(sample.size))
 		sample.rest()
-		s.conclude(sample, nil)
+	}
+	s.publish(samples)
+}
+
+// publish tells the owners of samples that these are durable.
+func (s *syncer) publish(samples []syncSample) {
+	all := func() {
+		for i := range samples {
+			s.conclude(&samples[i])
+		}
+	}
+	if around := s.around.Load(); around != nil {
+		(*around)(all)
+	} else {
+		all()
 	}
 }
 
-// conclude publishes what became durable, or deals with why it did not.
-func (s *syncer) conclude(sample *syncSample, err error) {
-	if errors.Is(err, errDropped) {
-		return // the log was truncated or removed meanwhile, which queued it again if anything is left
-	}
-	if err != nil {
-		s.d.fail(err)
-		return
-	}
+// conclude publishes what became durable of one log.
+func (s *syncer) conclude(sample *syncSample) {
 	l := sample.log
 	sample.active.journal.covered = sample.size
 

@@ -3,7 +3,8 @@
 //
 // [Producer.Append] validates and appends synchronously, in the caller's order, so that requests of
 // one connection are appended in the order in which they came; it never waits for a disk or the
-// network. [Pending.Wait] waits for acknowledgements in the purgatory.
+// network. [Pending.Wait] waits for acknowledgements in the purgatory, and [Pending.Then] does so
+// without a goroutine.
 //
 // Every record of a batch is walked, compressed ones as a stream, without an allocation per record.
 // A batch is stamped in place; it is rebuilt only when the topic's compression differs or its

@@ -17,10 +17,6 @@ import (
 	"varve/replica"
 )
 
-// minWait is the least time that an acknowledgement may take. timeout.ms is meant for other
-// replicas, and a client that gives 0 still wants to know that this broker's disk has its records.
-const minWait = 500 * time.Millisecond
-
 // PartitionRequest is the records for one partition. Records are a slice of the request's buffer,
 // which must live until Append has returned.
 type PartitionRequest struct {
@@ -72,22 +68,6 @@ func New(m *replica.Manager, c Coordinators, log *slog.Logger) *Producer {
 		log = slog.New(slog.DiscardHandler)
 	}
 	return &Producer{partitions: m, coordinators: c, log: log}
-}
-
-// Pending is a produce that was appended, and may still wait for its acknowledgements. It belongs
-// to one goroutine at a time.
-type Pending struct {
-	producer *Producer
-	acks     int16
-	results  []PartitionResult
-	waits    []wait
-}
-
-// wait is one partition whose records are not acknowledged yet.
-type wait struct {
-	result    int // index in Pending.results
-	partition *replica.Partition
-	end       int64 // one beyond the last offset of the records
 }
 
 // A batchContext is what holds for all batches of a request.
@@ -234,55 +214,4 @@ func (p *Producer) fillError(r *PartitionResult, partition *replica.Partition, e
 	if partition != nil && !silent {
 		r.LogStart = partition.Log().LogStart()
 	}
-}
-
-// Done returns true if nothing is left to wait for: acks is 0, all has failed, or is acknowledged
-// already.
-func (w *Pending) Done() bool {
-	for len(w.waits) > 0 {
-		if !w.collectOutcome(w.waits[0]) {
-			return false
-		}
-		w.waits = w.waits[1:]
-	}
-	return true
-}
-
-// collectOutcome asks the partition of x about its records, and writes a failure into the result.
-// It returns true if x needs no more waiting: the records are acknowledged, or have failed.
-func (w *Pending) collectOutcome(x wait) (done bool) {
-	acked, err := x.partition.Acked(x.end, w.acks, w.results[x.result].LeaderEpoch)
-	if err != nil {
-		w.fail(x, err)
-	}
-	return acked || err != nil
-}
-
-func (w *Pending) fail(x wait, err error) {
-	x.partition.Traffic().FailedProduces.Add(1)
-	r := &w.results[x.result]
-	r.Err = replica.ClientError(err)
-	r.BaseOffset = -1
-	r.LogAppendTime = -1
-	r.LogStart = -1
-}
-
-// Wait blocks until every partition is acknowledged or has failed, or timeout has passed
-// (REQUEST_TIMED_OUT).
-func (w *Pending) Wait(ctx context.Context, timeout time.Duration) []PartitionResult {
-	if w.Done() {
-		return w.results
-	}
-
-	// All partitions share one deadline, because the client gets one answer for all.
-	deadline := time.Now().Add(max(timeout, minWait))
-	waiters := w.producer.partitions.Waiters()
-	for _, x := range w.waits {
-		key := [1]metadata.TopicPartition{x.partition.Key()}
-		if !waiters.Await(ctx, time.Until(deadline), key[:], func() bool { return w.collectOutcome(x) }) {
-			w.fail(x, kerr.RequestTimedOut)
-		}
-	}
-	w.waits = nil
-	return w.results
 }

@@ -201,6 +201,7 @@ func NewManager(cfg Config) *Manager {
 	m.adaptISR()
 	for _, d := range cfg.Dirs {
 		m.opening[d] = &opening{slots: make(slots, openers)}
+		d.AroundPublish(m.waiters.Batch)
 	}
 	m.ctx, m.cancel = context.WithCancel(context.Background())
 	m.image.Store(&metadata.Image{})

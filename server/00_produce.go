@@ -77,18 +77,20 @@ func handleProduce(ctx context.Context, s *Server, r *request) reply {
 		return done
 	}
 
-	// The log has the records, so the request gives its memory back before they are acknowledged.
 	timeout := time.Duration(req.TimeoutMillis) * time.Millisecond
+	if r.connection == nil {
+		return later(func(ctx context.Context) reply { return s.answerProduce(x, pending.Wait(ctx, timeout)) })
+	}
+
+	// The log has the records, so the request gives its memory back before they are acknowledged.
 	end := s.countWaiting(r, x.bucketBytes)
-	return reply{requestDone: true, wait: func(ctx context.Context) reply {
-		defer end()
-		return s.answerProduce(x, pending.Wait(ctx, timeout))
-	}}
+	return reply{requestDone: true, acknowledgement: &acknowledgement{pending: pending, produce: x, timeout: timeout,
+		end: end}}
 }
 
 // countWaiting notes for varve doctor whether the bucket's latency holds a producer back.
 func (s *Server) countWaiting(r *request, bucketBytes int) (end func()) {
-	if bucketBytes == 0 || r.connection == nil {
+	if bucketBytes == 0 {
 		return func() {}
 	}
 	if r.connection.window.Begin(bucketBytes) {

@@ -2,6 +2,8 @@ package server
 
 import (
 	"encoding/binary"
+	"net"
+	"slices"
 	"sync"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -55,6 +57,11 @@ func (b *fetchBody) size() int { return b.bytes }
 func (b *fetchBody) setThrottle(millis int32) { binary.BigEndian.PutUint32(b.head, uint32(millis)) }
 
 func (b *fetchBody) write(w *connWriter) error {
+	// Each write of a socket wakes the peer, so the new records of several partitions share one.
+	if w.socket != nil && b.isOneVector() {
+		return w.sendVector(b.appendTo)
+	}
+
 	from := 0
 	for i, cut := range b.cuts {
 		w.buf = append(w.buf, b.head[from:cut]...)
@@ -68,6 +75,31 @@ func (b *fetchBody) write(w *connWriter) error {
 
 	w.buf = append(w.buf, b.head[from:]...)
 	return nil
+}
+
+// isOneVector reports whether all of b is in memory, and neither so small as to be copied nor more than one step.
+func (b *fetchBody) isOneVector() bool {
+	if b.bytes <= copyBelow || b.bytes > sendStep {
+		return false
+	}
+	isFile := func(p commitlog.Piece) bool { return p.File != nil }
+	return !slices.ContainsFunc(b.records, func(s *commitlog.Slice) bool { return slices.ContainsFunc(s.Pieces, isFile) })
+}
+
+// appendTo appends the bytes of b, which isOneVector, without a copy.
+func (b *fetchBody) appendTo(vec net.Buffers) net.Buffers {
+	from := 0
+	for i, cut := range b.cuts {
+		if len(b.records[i].Pieces) == 0 {
+			continue
+		}
+		vec = append(vec, b.head[from:cut])
+		from = cut
+		for _, piece := range b.records[i].Pieces {
+			vec = append(vec, piece.Mem)
+		}
+	}
+	return append(vec, b.head[from:])
 }
 
 func (b *fetchBody) release() {

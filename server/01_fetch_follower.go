@@ -25,7 +25,10 @@ func handleFollowerFetch(s *Server, r *request, im *metadata.Image) reply {
 		return s.refuseFollower(r, im, kerr.NotLeaderForPartition)
 	}
 
-	x, err := s.beginFollowerFetch(r, im)
+	// The fetch may raise high watermarks.
+	var x *fetch.FollowerFetch
+	var err error
+	s.cfg.Producer.Acknowledge(func() { x, err = s.beginFollowerFetch(r, im) })
 	if err != nil {
 		resp := kmsg.NewPtrFetchResponse()
 		resp.ErrorCode = s.code(err)

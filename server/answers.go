@@ -5,7 +5,6 @@ import (
 	"encoding/binary"
 	"fmt"
 	"net"
-	"runtime"
 	"sync"
 	"time"
 
@@ -24,6 +23,8 @@ const (
 	// flushAbove is how many bytes of answers are gathered before they are sent, whatever else is
 	// complete.
 	flushAbove = 64 << 10
+	// usualEncoded has room for the answer to a Produce of one partition, in bytes.
+	usualEncoded = 128
 )
 
 // answers sends the answers of one connection in request order. There is no writer goroutine: the
@@ -154,9 +155,17 @@ func (a *answers) complete(x *exchange, r reply) {
 	}
 
 	// From here on this goroutine is the writer, of x and of what becomes complete behind it
-	// meanwhile. When nothing is left to write, it sends what was gathered, and looks once more.
+	// meanwhile.
 	a.mu.writing = true
-	for yielded := false; ; {
+	a.mu.Unlock()
+	a.resumeWriting()
+}
+
+// resumeWriting is the work of the writer, which may wait for the peer. When nothing is left to write, it sends what was
+// gathered, and looks once more.
+func (a *answers) resumeWriting() {
+	a.mu.Lock()
+	for {
 		next := a.popLocked()
 		broken := a.mu.broken
 		if next == nil && (broken || len(a.out.buf) == 0) {
@@ -164,18 +173,12 @@ func (a *answers) complete(x *exchange, r reply) {
 			a.mu.Unlock()
 			return
 		}
-		pipelined := a.mu.head != nil && a.mu.head.api.key == kmsg.Produce
 		a.mu.Unlock()
 
 		var lost bool
-		switch {
-		case next != nil:
+		if next != nil {
 			lost = a.send(next, broken)
-		case pipelined && !yielded:
-			// One sync wakes many produce requests. If they run first, their responses share a write.
-			yielded = true
-			runtime.Gosched()
-		default:
+		} else {
 			lost = a.flush()
 		}
 
@@ -185,6 +188,54 @@ func (a *answers) complete(x *exchange, r reply) {
 			a.signalLeftLocked(next)
 		}
 	}
+}
+
+// completeUnsent sets the answer of x, and sends nothing. writeWithoutWaiting must follow.
+func (a *answers) completeUnsent(x *exchange, r reply) {
+	if r.message != nil {
+		r = a.encodeEarly(x, r)
+	}
+
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	x.reply = r
+	x.ready = true
+	a.holdLocked(x, r.bytes())
+}
+
+// writeWithoutWaiting sends the answers whose turn has come, as far as that cannot block. If it returns false, the
+// caller has become the writer, and has resumeWriting called on a goroutine that may wait.
+func (a *answers) writeWithoutWaiting() (isDone bool) {
+	a.mu.Lock()
+	if a.mu.writing || !a.isHeadReadyLocked() {
+		a.mu.Unlock()
+		return true
+	}
+
+	a.mu.writing = true
+	for a.isHeadReadyLocked() && a.isOnlyGatheredLocked(a.mu.head) {
+		x := a.popLocked()
+		a.mu.Unlock()
+		a.send(x, false)
+		a.mu.Lock()
+		a.signalLeftLocked(x)
+	}
+	a.mu.Unlock()
+	isSent := a.out.tryFlush()
+
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	isDone = isSent && !a.isHeadReadyLocked()
+	a.mu.writing = !isDone
+	return isDone
+}
+
+func (a *answers) isHeadReadyLocked() bool { return a.mu.head != nil && a.mu.head.ready }
+
+// isOnlyGatheredLocked reports whether send would only copy the answer of x into the writer's buffer.
+func (a *answers) isOnlyGatheredLocked(x *exchange) bool {
+	size := len(x.reply.encoded)
+	return !a.mu.broken && !x.reply.close && size > 0 && size <= copyBelow && len(a.out.buf)+size < flushAbove
 }
 
 // isNextLocked returns true if the answer of x can be written now, by the caller.
@@ -205,7 +256,7 @@ func (a *answers) signalLeftLocked(x *exchange) {
 // encodeEarly encodes an answer whose turn has not come: its size is known then, and the request's
 // memory is free.
 func (a *answers) encodeEarly(x *exchange, r reply) reply {
-	b, err := a.encode(nil, x, r.message)
+	b, err := a.encode(make([]byte, 0, usualEncoded), x, r.message)
 	if err != nil {
 		return reply{close: true}
 	}
@@ -215,10 +266,10 @@ func (a *answers) encodeEarly(x *exchange, r reply) reply {
 
 // popLocked takes the oldest exchange if its answer is there.
 func (a *answers) popLocked() *exchange {
-	x := a.mu.head
-	if x == nil || !x.ready {
+	if !a.isHeadReadyLocked() {
 		return nil
 	}
+	x := a.mu.head
 	a.mu.head = x.next
 	if a.mu.head == nil {
 		a.mu.tail = nil

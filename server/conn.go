@@ -32,8 +32,9 @@ const (
 )
 
 // A conn is one client connection. Its goroutine reads requests and starts them in order. If an
-// answer takes time, a goroutine of its own waits for it. Answers leave in request order: the
-// goroutine that completes the oldest outstanding request writes them (see answers).
+// answer takes time, a goroutine of its own waits for it, unless it is an acknowledgement. Answers
+// leave in request order: the goroutine that completes the oldest outstanding request writes them
+// (see answers).
 type conn struct {
 	server  *Server
 	nc      net.Conn
@@ -410,7 +411,7 @@ func (c *conn) decode(x *exchange) (err error) {
 	return decodeBody(body, h.body, x.api.alias)
 }
 
-// start has a request handled. If its answer comes later, another goroutine waits for it.
+// start has a request handled. If its answer comes later, another goroutine completes it.
 func (c *conn) start(ctx context.Context, x *exchange) {
 	c.server.metrics.inFlight.Inc()
 	c.answers.expect(x)
@@ -430,6 +431,10 @@ func (c *conn) start(ctx context.Context, x *exchange) {
 	}
 	c.reserved.release()
 
+	if r.acknowledgement != nil {
+		r.acknowledgement.begin(ctx, c, x)
+		return
+	}
 	if r.wait == nil {
 		c.complete(x, r)
 		return

@@ -4,6 +4,7 @@ import (
 	"net"
 	"slices"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"varve/commitlog"
@@ -29,11 +30,17 @@ type connWriter struct {
 	buf     []byte          // what was gathered
 	vec     net.Buffers     // of one writev, reused
 	steps   atomic.Int64    // how many have begun; any goroutine may read it
+
+	socket syscall.RawConn // nil: conn is none, as with TLS
 }
 
 // newConnWriter returns the writer of a connection whose peer may take timeout for each step.
 func newConnWriter(c net.Conn, timeout time.Duration) *connWriter {
-	return &connWriter{conn: c, timeout: timeout}
+	w := &connWriter{conn: c, timeout: timeout}
+	if socket, ok := c.(syscall.Conn); ok {
+		w.socket, _ = socket.SyscallConn() // it fails only if c is closed
+	}
+	return w
 }
 
 // beginStep gives the peer time for the next step.
@@ -69,6 +76,23 @@ func (w *connWriter) flush() error {
 	return err
 }
 
+// tryFlush sends as much of what was gathered as the socket takes at once, and reports whether that was all. TLS has no
+// such write. An error leaves the bytes to flush, which gets it again.
+func (w *connWriter) tryFlush() (isSent bool) {
+	if w.socket != nil && len(w.buf) > 0 {
+		_ = w.socket.Control(w.writeSome)
+	}
+	return len(w.buf) == 0
+}
+
+// writeSome relies on the sockets of package net never blocking.
+func (w *connWriter) writeSome(socket uintptr) {
+	n, err := syscall.Write(int(socket), w.buf)
+	if err == nil {
+		w.buf = slices.Delete(w.buf, 0, n)
+	}
+}
+
 // resetBuffer empties the buffer, which is sent. An unusually large one goes to the garbage
 // collector.
 func (w *connWriter) resetBuffer() {
@@ -95,7 +119,16 @@ func (w *connWriter) sendPiece(p commitlog.Piece) error {
 
 	// One writev sends what was gathered and the first step of the piece, which is not copied.
 	first := min(len(p.Mem), sendStep)
-	w.vec = append(w.vec[:0], w.buf, p.Mem[:first])
+	err := w.sendVector(func(vec net.Buffers) net.Buffers { return append(vec, p.Mem[:first]) })
+	if err != nil {
+		return err
+	}
+	return w.write(p.Mem[first:])
+}
+
+// sendVector sends what was gathered and the bytes that add appends, by one writev. They are at most sendStep.
+func (w *connWriter) sendVector(add func(net.Buffers) net.Buffers) error {
+	w.vec = add(append(w.vec[:0], w.buf))
 	vec := w.vec // WriteTo consumes its receiver
 	w.beginStep()
 	_, err := vec.WriteTo(w.conn)
@@ -103,11 +136,7 @@ func (w *connWriter) sendPiece(p commitlog.Piece) error {
 	// The vector is used again. It must not keep the records in memory until then.
 	clear(w.vec)
 	w.resetBuffer()
-
-	if err != nil {
-		return err
-	}
-	return w.write(p.Mem[first:])
+	return err
 }
 
 // sendFile sends a piece of a file.

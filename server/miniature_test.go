@@ -51,6 +51,8 @@ type miniBroker struct {
 	replaced atomic.Bool  // see replica.Config.Replaced
 	server   *Server
 	settings atomic.Pointer[config.Broker]
+
+	syncFailure atomic.Pointer[error] // nil: syncs succeed
 }
 
 func newMiniature(t testing.TB, n int, settings map[string]string) *miniature {
@@ -99,11 +101,15 @@ func (m *miniature) open(id metadata.BrokerID, path string, settings map[string]
 	m.t.Helper()
 	n := &miniBroker{id: id}
 	d, err := commitlog.OpenDir(path, commitlog.DirOptions{ClusterID: "c", NodeID: int32(id),
+		Failed: func(err error) { n.parts.Fail(n.dir.ID(), err) },
 		FS: vfs.Hooked(func(op vfs.Op) error {
 			switch op.Kind {
 			case vfs.Sync:
 				n.disk.RLock() // waits while the test holds the disk
 				defer n.disk.RUnlock()
+				if err := n.syncFailure.Load(); err != nil {
+					return *err
+				}
 			case vfs.Truncate:
 				n.cuts.Add(1)
 				n.cut.RLock()
@@ -123,7 +129,7 @@ func (m *miniature) open(id metadata.BrokerID, path string, settings map[string]
 		Logger: slog.New(slog.NewTextHandler(m.t.Output(), &slog.HandlerOptions{Level: slog.LevelWarn}))})
 	m.t.Cleanup(func() {
 		m.close(n)
-		if err := d.Close(); err != nil {
+		if err := d.Close(); err != nil && n.syncFailure.Load() == nil {
 			m.t.Error(err)
 		}
 	})

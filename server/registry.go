@@ -77,7 +77,8 @@ type caller struct {
 	isBroker   bool // the request is this broker's own, which needs no right
 }
 
-// A reply is what a handler answers: now (message or body), later (wait), or never (noAnswer).
+// A reply is what a handler answers: now (message or body), later (wait, acknowledgement), or
+// never (noAnswer).
 //
 // Handlers of one connection run one after another, in request order. A wait runs on a goroutine of
 // its own, so that it does not hold back the next request. Answers are written in request order all
@@ -94,6 +95,8 @@ type reply struct {
 
 	// wait returns the answer, or another wait. ctx ends when the connection does.
 	wait func(ctx context.Context) reply
+	// acknowledgement is the wait of a Produce, which takes no goroutine.
+	acknowledgement *acknowledgement
 	// requestDone says that the reply does without the request, whose memory is given back.
 	requestDone bool
 	// forNews says that the wait is a long poll, which ends when the server stops.

@@ -1,6 +1,6 @@
 // Package purgatory parks requests until something they watch has changed enough, or their time is
-// up (Kafka's DelayedOperationPurgatory). Waiting is a blocked goroutine; a touch wakes only those
-// that watch the key.
+// up (Kafka's DelayedOperationPurgatory). Waiting is a blocked goroutine, or a parked Operation; a
+// touch wakes only those that watch the key.
 package purgatory
 
 import (
@@ -12,12 +12,13 @@ import (
 )
 
 // Purgatory holds waiters by key. The zero value is ready. Its mutex is a leaf: no callback runs
-// under it.
+// under it, but Operation.IsDue.
 type Purgatory[K comparable] struct {
 	mu struct {
 		sync.Mutex
 		waiters map[K]map[*waiter]int // with the index of the key in the waiter's keys
 		count   int
+		parking parking[K]
 	}
 }
 
@@ -102,6 +103,7 @@ func (p *Purgatory[K]) Watch(key K, wake chan struct{}) (stop func()) {
 func (p *Purgatory[K]) Touch(key K) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	p.touchParkedLocked(key)
 	for w, index := range p.mu.waiters[key] {
 		if w.isNews != nil {
 			if w.touched == nil {
@@ -127,11 +129,11 @@ func (p *Purgatory[K]) takeTouched(w *waiter) []int {
 	return slices.Collect(maps.Keys(touched))
 }
 
-// Len is the number of waiters.
+// Len is the number of waiters and parked operations.
 func (p *Purgatory[K]) Len() int {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.mu.count
+	return p.mu.count + p.mu.parking.count
 }
 
 func (p *Purgatory[K]) add(w *waiter, keys []K) {
