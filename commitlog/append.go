@@ -36,6 +36,13 @@ func (l *Log) Duplicate(b record.Batch) (done Appended, ok bool) {
 // TRANSACTION_COORDINATOR_FENCED (markers), KAFKA_STORAGE_ERROR, FENCED_LEADER_EPOCH (see
 // BecomeLeader). After any of them the log is as it was.
 func (l *Log) Append(b record.Batch, leaderEpoch int32, now time.Time) (Appended, error) {
+	return l.AppendScanned(b, -1, leaderEpoch, now)
+}
+
+// AppendScanned (W) is Append for a caller that has read all records of b, and has set the header's
+// max timestamp by them. minTimestamp is their lowest one in ms, negative if it is not known. With a
+// wrong one, searches by time miss records: see Sealed.TimestampSkew.
+func (l *Log) AppendScanned(b record.Batch, minTimestamp int64, leaderEpoch int32, now time.Time) (Appended, error) {
 	if err := l.writable(); err != nil {
 		return Appended{}, err
 	}
@@ -73,6 +80,7 @@ func (l *Log) Append(b record.Batch, leaderEpoch int32, now time.Time) (Appended
 	if err := l.write(b, now); err != nil {
 		return Appended{}, err
 	}
+	l.view.Load().active().w.skew.note(b, minTimestamp)
 
 	done := Appended{BaseOffset: base, LastOffset: b.LastOffset(), LogAppendTime: -1}
 	if b.LogAppendTime() {

@@ -17,6 +17,7 @@ type Sealed struct {
 	ProducerSnapshot []byte       // at EndOffset
 	Epochs           []EpochEntry // the history up to EndOffset
 	s                *segment
+	skew             skewRange
 }
 
 // OpenSealed opens the sealed segment at base from offset from on, where a batch begins: all of it
@@ -51,7 +52,7 @@ func (l *Log) openSealed(v *view, i int, from, to int64) (_ *Sealed, err error) 
 	if err := l.finishSeal(s); err != nil && !noSpace(err) { // without space its indexes are in memory still
 		return nil, err
 	}
-	out := &Sealed{SegmentInfo: v.info(i), s: s}
+	out := &Sealed{SegmentInfo: v.info(i), s: s, skew: s.w.skew}
 	out.Epochs = l.epochs.below(out.EndOffset)
 
 	file, err := s.acquire()

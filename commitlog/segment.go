@@ -60,6 +60,7 @@ type segment struct {
 		created        time.Time
 		jitter         time.Duration
 		ahead          ahead
+		skew           skewRange // final once a view has the segment sealed, and then anybody may read it
 	}
 
 	// sealing guards the files that are written when the segment is sealed.

@@ -146,20 +146,21 @@ func (p *Producer) appendBatch(ctx context.Context, of *batchContext, part *Part
 	traffic.Produces.Add(1)
 	log := partition.Log()
 	c := check{name: log.Name(), cfg: partition.Config(), now: of.now, memory: p.Decompression}
+	var valid validBatch
 	if !c.cfg.Schemas.Enabled() || p.Schemas == nil {
-		b, err = c.batch(ctx, b)
+		valid, err = c.batch(ctx, b)
 	} else if done, ok := log.Duplicate(b); ok && c.checkHeader(b) == nil {
 		// The batch is in the log, whatever has become of its schemas or the topic's settings since.
 		return partition, r.fill(done, log), nil
 	} else {
-		b, err = p.validateWithSchemas(ctx, c, b, partition.Topic(), log, &of.registry)
+		valid, err = p.validateWithSchemas(ctx, c, b, partition.Topic(), log, &of.registry)
 	}
 	if err != nil {
 		return partition, 0, err
 	}
 
-	count := b.Count()
-	done, err := appendAdmitted(partition, b, a, *of)
+	count := valid.Count()
+	done, err := appendAdmitted(partition, valid, a, *of)
 	if err != nil {
 		return partition, 0, err
 	}

@@ -31,7 +31,7 @@ type catchUp struct {
 
 // validateWithSchemas is validate for a topic with schema validation.
 func (p *Producer) validateWithSchemas(ctx context.Context, c check, b record.Batch, topic string, log *commitlog.Log,
-	registry *catchUp) (record.Batch, error) {
+	registry *catchUp) (validBatch, error) {
 	valid, err := p.checkSchemas(ctx, c, b, topic, registry)
 	retriable := errors.Is(err, kerr.NotEnoughReplicas) || errors.Is(err, kerr.RequestTimedOut)
 	if retriable {
@@ -45,7 +45,7 @@ func (p *Producer) validateWithSchemas(ctx context.Context, c check, b record.Ba
 	if (err == nil || retriable) && b.ProducerID() >= 0 && !b.Transactional() {
 		gate, _ := log.Gate(b.ProducerID(), b.ProducerEpoch())
 		if gate == commitlog.GateUnknown && overtakes(Transaction{}, log, b, c.now) && err == nil {
-			return nil, errOvertakes
+			return validBatch{}, errOvertakes
 		}
 	}
 	return valid, err
@@ -54,7 +54,7 @@ func (p *Producer) validateWithSchemas(ctx context.Context, c check, b record.Ba
 // checkSchemas validates b. It starts over after it has waited for Postgres or for more memory, since it must hold
 // no memory meanwhile.
 func (p *Producer) checkSchemas(ctx context.Context, c check, b record.Batch, topic string,
-	registry *catchUp) (record.Batch, error) {
+	registry *catchUp) (validBatch, error) {
 	o := validation.Options{SchemaValidation: c.cfg.Schemas, Topic: topic, MaxPayloadBytes: int(c.cfg.MaxMessageBytes)}
 	if o.Payload {
 		o.PayloadBytes = min(firstPayloadBytes, o.MaxPayloadBytes)
@@ -73,7 +73,7 @@ func (p *Producer) checkSchemas(ctx context.Context, c check, b record.Batch, to
 			*registry = catchUp{true, p.Schemas.CatchUp(ctx)}
 		}
 		if registry.err != nil {
-			return nil, errRegistryUnavailable
+			return validBatch{}, errRegistryUnavailable
 		}
 	}
 }

@@ -120,10 +120,10 @@ func (p *Producer) admit(ctx context.Context, txn Transaction, parts []Partition
 }
 
 // appendAdmitted appends a batch. A transactional one needs a pass that is still good.
-func appendAdmitted(partition *replica.Partition, b record.Batch, a admission, of batchContext) (commitlog.Appended,
+func appendAdmitted(partition *replica.Partition, b validBatch, a admission, of batchContext) (commitlog.Appended,
 	error) {
 	if !b.Transactional() || b.ProducerID() < 0 {
-		return partition.Append(b, of.acks, of.now)
+		return partition.AppendScanned(b.Batch, b.minTimestamp, of.acks, of.now)
 	}
 
 	// Without a pass, this broker was not the leader yet when the coordinator was asked, and has
@@ -131,7 +131,7 @@ func appendAdmitted(partition *replica.Partition, b record.Batch, a admission, o
 	done := commitlog.Appended{}
 	err := replica.ErrPass
 	if a.pass != nil {
-		done, err = partition.AppendFirst(b, of.acks, *a.pass, of.now)
+		done, err = partition.AppendFirstScanned(b.Batch, b.minTimestamp, of.acks, *a.pass, of.now)
 	}
 	if errors.Is(err, replica.ErrPass) {
 		// The client sends the batch again, and the coordinator is asked again.

@@ -144,28 +144,45 @@ type check struct {
 	memory  *memory.Pool        // may be nil
 }
 
+// A validBatch is what is to be appended.
+type validBatch struct {
+	record.Batch
+	minTimestamp int64 // of its records, in ms; negative: not known
+}
+
+// A recordScan is what a walk over the records of a batch has found.
+type recordScan struct {
+	minTime, maxTime int64 // ms
+	ordered          bool  // the offsets are 0, 1, 2, …
+}
+
 // batch validates b and returns what is to be appended: b, changed in place, or a rebuilt batch.
 // It waits for the memory to decompress b.
-func (c check) batch(ctx context.Context, b record.Batch) (record.Batch, error) {
+func (c check) batch(ctx context.Context, b record.Batch) (validBatch, error) {
 	if err := c.checkHeader(b); err != nil {
-		return nil, err
+		return validBatch{}, err
 	}
-	maxTime, ordered, err := c.checkRecords(ctx, b)
+	scan, err := c.checkRecords(ctx, b)
 	if err != nil {
-		return nil, err
+		return validBatch{}, err
+	}
+
+	// These flags change what the timestamps mean, so a rebuilt batch may have others.
+	if b.LogAppendTime() || b.DeleteHorizon() {
+		scan.minTime = -1
 	}
 
 	// A batch is rebuilt only if the topic wants another compression, or its offsets have gaps.
 	codec := targetCodec(c.cfg.CompressionType, b.Codec())
-	if codec != b.Codec() || !ordered {
+	if codec != b.Codec() || !scan.ordered {
 		b, err = c.rewrite(ctx, b, codec)
 		if err != nil {
-			return nil, err
+			return validBatch{}, err
 		}
 
 		// The client's batch was small enough, but another compression may make it larger.
 		if len(b) > int(c.cfg.MaxMessageBytes) {
-			return nil, kafkaerr.New(kerr.MessageTooLarge, "%d bytes after compression", len(b))
+			return validBatch{}, kafkaerr.New(kerr.MessageTooLarge, "%d bytes after compression", len(b))
 		}
 	}
 
@@ -173,14 +190,15 @@ func (c check) batch(ctx context.Context, b record.Batch) (record.Batch, error) 
 	if c.cfg.MessageTimestampAppend {
 		b.SetMaxTimestamp(c.now.UnixMilli(), true)
 	} else {
-		b.SetMaxTimestamp(maxTime, false)
+		b.SetMaxTimestamp(scan.maxTime, false)
 	}
 
 	// A batch is never split over two segments.
 	if int64(len(b)) > c.cfg.SegmentBytes {
-		return nil, kafkaerr.New(kerr.RecordListTooLarge, "%d bytes, segment.bytes is %d", len(b), c.cfg.SegmentBytes)
+		return validBatch{}, kafkaerr.New(kerr.RecordListTooLarge, "%d bytes, segment.bytes is %d", len(b),
+			c.cfg.SegmentBytes)
 	}
-	return b, nil
+	return validBatch{Batch: b, minTimestamp: scan.minTime}, nil
 }
 
 // checkHeader checks what the header alone tells, and the CRC.
@@ -204,15 +222,14 @@ func (c check) checkHeader(b record.Batch) error {
 	return nil
 }
 
-// checkRecords walks over all records. It returns their greatest timestamp, and whether their
-// offsets are 0, 1, 2, ….
-func (c check) checkRecords(ctx context.Context, b record.Batch) (maxTime int64, ordered bool, err error) {
+// checkRecords walks over all records.
+func (c check) checkRecords(ctx context.Context, b record.Batch) (scan recordScan, err error) {
 	bytes := b.DecoderBytes()
 	if c.schemas != nil {
 		bytes += c.schemas.MemoryBytes()
 	}
 	if c.memory.Acquire(ctx, bytes) != nil {
-		return 0, false, kerr.RequestTimedOut
+		return recordScan{}, kerr.RequestTimedOut
 	}
 	defer c.memory.Release(bytes)
 
@@ -224,8 +241,7 @@ func (c check) checkRecords(ctx context.Context, b record.Batch) (maxTime int64,
 	}
 
 	var refused recordsError
-	maxTime = -1
-	ordered = true
+	scan = recordScan{minTime: math.MaxInt64, maxTime: -1, ordered: true}
 	base := b.BaseTimestamp()
 	index := int32(0)
 	visit := func(r *record.Record) error {
@@ -247,8 +263,9 @@ func (c check) checkRecords(ctx context.Context, b record.Batch) (maxTime int64,
 			}
 		}
 
-		maxTime = max(maxTime, ts)
-		ordered = ordered && r.OffsetDelta == index
+		scan.minTime = min(scan.minTime, ts)
+		scan.maxTime = max(scan.maxTime, ts)
+		scan.ordered = scan.ordered && r.OffsetDelta == index
 		index++
 		return nil
 	}
@@ -260,7 +277,7 @@ func (c check) checkRecords(ctx context.Context, b record.Batch) (maxTime int64,
 	if err == nil && refused.total > 0 {
 		err = &refused
 	}
-	return maxTime, ordered, err
+	return scan, err
 }
 
 // targetCodec returns the codec that compression.type asks for. "producer" leaves it as it is.

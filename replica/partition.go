@@ -151,13 +151,20 @@ func (p *Partition) Offsets() Offsets {
 // are NOT_LEADER_OR_FOLLOWER, with acks -1 NOT_ENOUGH_REPLICAS, KAFKA_STORAGE_ERROR, and what the
 // log says of the batch's sequence.
 func (p *Partition) Append(b record.Batch, acks int16, now time.Time) (commitlog.Appended, error) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return p.appendLocked(b, acks, now)
+	return p.AppendScanned(b, -1, acks, now)
 }
 
-// appendLocked is Append. REQUIRES: p.mu.
-func (p *Partition) appendLocked(b record.Batch, acks int16, now time.Time) (commitlog.Appended, error) {
+// AppendScanned is Append with the minTimestamp of commitlog.Log.AppendScanned.
+func (p *Partition) AppendScanned(b record.Batch, minTimestamp int64, acks int16,
+	now time.Time) (commitlog.Appended, error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.appendLocked(b, minTimestamp, acks, now)
+}
+
+// appendLocked is AppendScanned. REQUIRES: p.mu.
+func (p *Partition) appendLocked(b record.Batch, minTimestamp int64, acks int16,
+	now time.Time) (commitlog.Appended, error) {
 	r := p.role.Load()
 	if !r.leads() {
 		return commitlog.Appended{}, kerr.NotLeaderForPartition
@@ -174,7 +181,7 @@ func (p *Partition) appendLocked(b record.Batch, acks int16, now time.Time) (com
 			p.topic, p.key.Partition, have, need)
 	}
 
-	done, err := p.log.Load().Append(b, r.epoch, now)
+	done, err := p.log.Load().AppendScanned(b, minTimestamp, r.epoch, now)
 	// With a duplicate the log has not grown. Followers that have it all do not ask again for that,
 	// and would count as behind.
 	if err == nil && !done.Duplicate && !r.alone {

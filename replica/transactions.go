@@ -32,12 +32,18 @@ func mayBegin(l gates, producerID int64, epoch int16, pass commitlog.Pass) bool 
 // ErrPass if that may not be true any more.
 func (p *Partition) AppendFirst(b record.Batch, acks int16, pass commitlog.Pass, now time.Time) (commitlog.Appended,
 	error) {
+	return p.AppendFirstScanned(b, -1, acks, pass, now)
+}
+
+// AppendFirstScanned is AppendFirst with the minTimestamp of commitlog.Log.AppendScanned.
+func (p *Partition) AppendFirstScanned(b record.Batch, minTimestamp int64, acks int16, pass commitlog.Pass,
+	now time.Time) (commitlog.Appended, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if !mayBegin(p.log.Load(), b.ProducerID(), b.ProducerEpoch(), pass) {
 		return commitlog.Appended{}, ErrPass
 	}
-	return p.appendLocked(b, acks, now)
+	return p.appendLocked(b, minTimestamp, acks, now)
 }
 
 // AppendMarker appends the marker that ends a producer's transaction, unless it would change
@@ -57,7 +63,8 @@ func (p *Partition) AppendMarker(producerID int64, epoch int16, fences bool, m r
 	if log.Concluded(producerID, epoch, fences) {
 		return log.End(), nil
 	}
-	done, err := p.appendLocked(record.NewMarker(producerID, epoch, m, now.UnixMilli()), -1, now)
+	const noTimestamp, allAcks = -1, -1
+	done, err := p.appendLocked(record.NewMarker(producerID, epoch, m, now.UnixMilli()), noTimestamp, allAcks, now)
 	end = done.LastOffset + 1
 	if err == nil {
 		log.TookMarker(producerID, order, end)
