@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -30,9 +29,6 @@ const (
 )
 
 var errStalled = errors.New("the object store does not respond")
-
-// readBuffers has empty buffers for the batches of an object.
-var readBuffers = sync.Pool{New: func() any { return new([]byte) }}
 
 // A stream writes tail objects in order. It is safe for concurrent use.
 type stream struct {
@@ -213,10 +209,9 @@ func (s *stream) shipOne(ctx context.Context) (bytes int64, full bool, err error
 
 	o := s.topicChanges(im)
 	moreTopics := len(o.Topics) == maxTopicChanges
-	buf := readBuffers.Get().(*[]byte)
-	defer readBuffers.Put(buf) // Encode copies the batches
-	*buf = slices.Grow(*buf, int(min(size, s.maxBytes)))
-	full, unread := s.fill(o, demands, *buf)
+
+	// The requests read this buffer and not the logs, which may be trimmed or truncated meanwhile.
+	full, unread := s.fill(o, demands, write.Buffer(min(size, s.maxBytes)))
 	s.sortSlices(o, im)
 	addTopics(o, im)
 	o.Commits, s.nextCommit = s.Commits.Unshipped(s.nextCommit) // after the markers
@@ -229,12 +224,12 @@ func (s *stream) shipOne(ctx context.Context) (bytes int64, full bool, err error
 	s.addFormerNames(ctx, o)
 	now, _ := s.Config.Now()
 	o.Written = now.UTC()
-	data, err := o.Encode()
+	body, err := o.Body()
 	if err != nil {
 		return 0, false, err
 	}
-	s.send(write, o, data, demands)
-	return int64(len(data)), full || moreTopics, unread
+	s.send(write, o, body, demands)
+	return body.Size(), full || moreTopics, unread
 }
 
 func (s *stream) begin(ctx context.Context, size int64) (*tail.Write, error) {
@@ -252,7 +247,7 @@ func (s *stream) limitCleaners() {
 }
 
 // send stores an object in the background. It takes over write and a slot.
-func (s *stream) send(write *tail.Write, o *tail.Object, data []byte, demands []demand) {
+func (s *stream) send(write *tail.Write, o *tail.Object, body *tail.Body, demands []demand) {
 	sources := map[metadata.TopicPartition]demand{}
 	for _, d := range demands {
 		sources[d.Key()] = d
@@ -276,7 +271,7 @@ func (s *stream) send(write *tail.Write, o *tail.Object, data []byte, demands []
 	s.key.Sequence++
 	s.last = this
 	nextCommit, sent, result := s.nextCommit, time.Now(), make(chan error, 1)
-	go func() { result <- write.Put(ctx, key, o, data) }()
+	go func() { result <- write.Put(ctx, key, o, body) }()
 	go func() {
 		defer close(this.done)
 		defer func() { <-s.slots }()
@@ -310,7 +305,7 @@ func (s *stream) send(write *tail.Write, o *tail.Object, data []byte, demands []
 		s.Commits.Shipped(nextCommit)
 		s.limitCleaners()
 		s.metrics.objects.Inc()
-		s.metrics.bytes.Add(float64(len(data)))
+		s.metrics.bytes.Add(float64(body.Size()))
 	}()
 }
 

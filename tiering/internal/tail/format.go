@@ -10,6 +10,7 @@ import (
 	"hash/crc32"
 	"io"
 	"math"
+	"slices"
 	"time"
 
 	"github.com/google/uuid"
@@ -81,7 +82,7 @@ type Slice struct {
 	// at least to the last record that segments had, if the log knew that one.
 	Epochs []commitlog.EpochEntry `json:"epochs"`
 
-	// Encode fills in these three.
+	// Body fills in these three.
 	Bytes    int64  `json:"bytes"`
 	CRC32C   uint32 `json:"crc32c"`
 	Position int64  `json:"-"` // of the batches in the object
@@ -121,13 +122,11 @@ func damaged(format string, args ...any) error {
 	return fmt.Errorf("%w: %s", ErrDamaged, fmt.Sprintf(format, args...))
 }
 
-// Encode returns the bytes of the object. The slices' Batches point into them afterwards.
-func (o *Object) Encode() ([]byte, error) {
-	size := 0
+// Body returns the bytes of the object without a copy of the slices' Batches, which must not change while it is read.
+func (o *Object) Body() (*Body, error) {
 	for i := range o.Slices {
 		s := &o.Slices[i]
 		s.Bytes, s.CRC32C = int64(len(s.Batches)), crc32.Checksum(s.Batches, objstore.Castagnoli)
-		size += len(s.Batches)
 	}
 	directory, err := json.Marshal(o)
 	if err != nil {
@@ -137,24 +136,41 @@ func (o *Object) Encode() ([]byte, error) {
 		return nil, fmt.Errorf("a directory of %d bytes is too large for a tail object", len(directory))
 	}
 
-	out := frame(directory, size)
+	body := newBody(frame(directory))
 	for i := range o.Slices {
 		s := &o.Slices[i]
-		s.Position = int64(len(out))
-		out = append(out, s.Batches...)
-		s.Batches = out[s.Position:len(out):len(out)]
+		s.Position = body.Size()
+		body.add(s.Batches, s.CRC32C)
+	}
+	return body, nil
+}
+
+// Encode returns a copy of the object's Body. The slices' Batches point into it afterwards.
+func (o *Object) Encode() ([]byte, error) {
+	body, err := o.Body()
+	if err != nil {
+		return nil, err
+	}
+	out := make([]byte, body.Size())
+	if _, err := body.ReadAt(out, 0); err != nil {
+		return nil, err
+	}
+
+	for i := range o.Slices {
+		s := &o.Slices[i]
+		s.Batches = slices.Clip(out[s.Position:][:s.Bytes])
 	}
 	return out, nil
 }
 
-// frame returns the header and the compressed directory, with capacity for room more bytes.
-func frame(directory []byte, room int) []byte {
+// frame returns the header and the compressed directory.
+func frame(directory []byte) []byte {
 	var packed bytes.Buffer
 	w, _ := flate.NewWriter(&packed, flate.BestSpeed) // the level is valid, and a Buffer takes all
 	_, _ = w.Write(directory)
 	_ = w.Close()
 
-	out := append(make([]byte, 0, headerBytes+packed.Len()+room), magic...)
+	out := append(make([]byte, 0, headerBytes+packed.Len()), magic...)
 	out = binary.BigEndian.AppendUint32(out, formatVersion)
 	out = binary.BigEndian.AppendUint32(out, uint32(packed.Len()))
 	out = binary.BigEndian.AppendUint32(out, headSum(out, packed.Bytes()))

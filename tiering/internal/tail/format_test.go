@@ -53,7 +53,7 @@ func FuzzDecode(f *testing.F) {
 	f.Add([]byte("{}"), data)
 	f.Fuzz(func(t *testing.T, directory, rest []byte) {
 		_, _ = Decode(rest)
-		o, err := Decode(append(frame(directory, 0), rest...))
+		o, err := Decode(append(frame(directory), rest...))
 		if err != nil {
 			return
 		}

@@ -43,7 +43,7 @@ func (w *Writer) Revise(ctx context.Context, at Info, edit func(*Object) error) 
 		// By the checksum, brokers that make different revisions at once do not overwrite each other.
 		key := at.Key
 		key.Revision = (key.Revision>>32+1)<<32 | uint64(crc32.ChecksumIEEE(data))
-		return write.Put(ctx, key, o, data)
+		return write.Put(ctx, key, o, newBody(data))
 	}
 	return nil
 }

@@ -1,11 +1,9 @@
 package tail
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"errors"
-	"hash/crc32"
 	"maps"
 	"os"
 	"slices"
@@ -84,6 +82,8 @@ type Write struct {
 	bytes  int64
 	pool   *memory.Pool
 	urgent bool
+	buffer *[]byte // nil before Buffer
+	body   *Body   // nil before Put
 
 	// Readable is notified when the store has the object, before the bucket's owner is checked.
 	Readable jobs.Signal
@@ -108,26 +108,57 @@ func (w *Writer) begin(ctx context.Context, size int64, pool *memory.Pool, urgen
 	defer w.mu.Unlock()
 	w.mu.begun++
 	w.mu.open[w.mu.begun] = 1
-	return &Write{w, w.mu.begun, 2 * size, pool, urgent, jobs.NewSignal()}, nil
+	return &Write{w: w, number: w.mu.begun, bytes: 2 * size, pool: pool, urgent: urgent,
+		Readable: jobs.NewSignal()}, nil
+}
+
+// Buffer returns an empty buffer with room for size bytes of batches. It is the caller's until End, and is used again
+// only when the last request has ended, too. It may be called once, before Put.
+func (wr *Write) Buffer(size int64) []byte {
+	wr.buffer = getBuffer(size)
+	return *wr.buffer
 }
 
 // End gives the memory back as soon as no request needs it.
 func (wr *Write) End() {
+	if !wr.leave() {
+		return
+	}
+
+	if wr.body != nil {
+		wr.body.release()
+	}
+	if wr.buffer != nil {
+		putBuffer(wr.buffer)
+	}
+	wr.pool.Release(wr.bytes)
+}
+
+// leave counts out the owner or a request, and reports whether that was the last one.
+func (wr *Write) leave() (last bool) {
 	w := wr.w
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.mu.open[wr.number]--; w.mu.open[wr.number] == 0 {
-		delete(w.mu.open, wr.number)
-		wr.pool.Release(wr.bytes)
+	w.mu.open[wr.number]--
+	if w.mu.open[wr.number] > 0 {
+		return false
 	}
+	delete(w.mu.open, wr.number)
+	return true
 }
 
-// Put stores data, the encoding of o. It repeats failed and slow requests until ctx ends. When it
+// Put stores body, the encoding of o. It repeats failed and slow requests until ctx ends. When it
 // returns nil, any later restore finds the object. It may be called once.
-func (wr *Write) Put(ctx context.Context, key Key, o *Object, data []byte) error {
-	wr.pool.Charge(int64(len(data)))
+func (wr *Write) Put(ctx context.Context, key Key, o *Object, body *Body) error {
+	// Batches may have outgrown the buffer, or left a part of it empty.
+	held := body.Size()
+	if wr.buffer != nil {
+		held = max(held, int64(cap(*wr.buffer)))
+	}
+	wr.pool.Charge(held)
 	wr.pool.Release(wr.bytes)
-	wr.bytes = int64(len(data))
+	wr.bytes = held
+	wr.body = body
 
 	results := make(chan error, maxRequests)
 	next := time.NewTimer(0)
@@ -138,7 +169,7 @@ func (wr *Write) Put(ctx context.Context, key Key, o *Object, data []byte) error
 		case <-next.C:
 			if running < maxRequests {
 				running++
-				next.Reset(wr.send(key, o, data, results) * time.Duration(running))
+				next.Reset(wr.send(key, o, results) * time.Duration(running))
 			}
 		case failure = <-results:
 			if failure == nil {
@@ -154,14 +185,14 @@ func (wr *Write) Put(ctx context.Context, key Key, o *Object, data []byte) error
 }
 
 // send begins a request, and returns after how long it counts as slow.
-func (wr *Write) send(key Key, o *Object, data []byte, result chan<- error) time.Duration {
+func (wr *Write) send(key Key, o *Object, result chan<- error) time.Duration {
 	w := wr.w
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.mu.open[wr.number]++
 	w.running.Go(func() {
 		began := time.Now()
-		err := wr.put(key, o, data)
+		err := wr.put(key, o)
 		w.mu.Lock()
 		if w.mu.failure = err; err == nil {
 			// It rises slowly and falls fast: requests that hung must not delay the hedging of later ones.
@@ -178,7 +209,7 @@ func (wr *Write) send(key Key, o *Object, data []byte, result chan<- error) time
 	return max(minHedge, 2*w.mu.latency)
 }
 
-func (wr *Write) put(key Key, o *Object, data []byte) error {
+func (wr *Write) put(key Key, o *Object) error {
 	w := wr.w
 	ctx, cancel := context.WithTimeout(w.requests, putTimeout)
 	defer cancel()
@@ -188,8 +219,8 @@ func (wr *Write) put(key Key, o *Object, data []byte) error {
 		}
 	}
 
-	err := w.bucket.Put(ctx, key.String(), bytes.NewReader(data),
-		objstore.PutOptions{Size: int64(len(data)), CRC32C: crc32.Checksum(data, objstore.Castagnoli)})
+	err := w.bucket.Put(ctx, key.String(), wr.body,
+		objstore.PutOptions{Size: wr.body.Size(), CRC32C: wr.body.checksum()})
 	if err == nil {
 		wr.Readable.Notify()
 		return wr.confirm(ctx)
