@@ -12,6 +12,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"varve/commitlog/record"
 	"varve/internal/base/memory"
 	"varve/internal/bucket/skipindex"
 	"varve/internal/config/feature"
@@ -73,6 +74,23 @@ func TestKeyFiltersNeedSettingAndLevel(t *testing.T) {
 			err == nil && index.HasFilter() {
 			t.Errorf("minimum %d: %+v", *row.MinTimestamp, row)
 		}
+	}
+}
+
+// TestAnUploadGoesByTheNoteOfIngest gives a wrong minimum, which an upload that read the records would correct.
+func TestAnUploadGoesByTheNoteOfIngest(t *testing.T) {
+	t.Parallel()
+	s, now := startStack(t, keepLocal), time.Now()
+	ms := now.UnixMilli()
+	_, err := s.partition.AppendScanned(record.NewBuilder().Add(ms, nil, nil).Add(ms-9, nil, nil).Build(), ms, -1, now)
+	must(t, err)
+	eventually(t, func() bool { return s.partition.Offsets().HighWatermark == 2 })
+	erasingStack{stack: s}.upload()
+
+	rows, err := s.store.IndexedSegments(t.Context(), s.partition.Key(), 0, 1)
+	must(t, err)
+	if got := *rows[0].MinTimestamp; got != ms {
+		t.Errorf("the minimum is %d, want %d", got, ms)
 	}
 }
 

@@ -20,6 +20,9 @@ const (
 
 // A Builder makes the skip index of one segment.
 type Builder struct {
+	// Skew is commitlog.Sealed.TimestampSkew. It spares decompressing batches, and changes no result. It may be nil.
+	Skew func(record.Batch) (ms int64, known bool)
+
 	footer
 	chunkBytes int
 
@@ -57,6 +60,9 @@ func NewBuilder(row *metadata.RemoteSegment, records, memory int64) *Builder {
 	return b
 }
 
+// SetChecksum gives the CRC-32C of the segment, if the row of NewBuilder did not have it yet.
+func (b *Builder) SetChecksum(crc uint32) { b.header.Content.CRC32C = crc }
+
 // Add takes the next batch, whose checksum and offsets the caller has checked.
 func (b *Builder) Add(batch record.Batch) {
 	if len(b.chunks) == 0 || b.chunkBytes >= ChunkBytes {
@@ -66,13 +72,12 @@ func (b *Builder) Add(batch record.Batch) {
 	c := &b.chunks[len(b.chunks)-1]
 	c.End = batch.LastOffset() + 1
 
-	// Only here does the header tell the minimum. The base timestamp is that of the first record, or a delete horizon.
-	single := batch.Count() == 1 && batch.BaseTimestamp() == batch.MaxTimestamp() && batch.LastOffsetDelta() == 0 &&
-		!batch.DeleteHorizon()
-	if b.hashes == nil && (single || batch.LogAppendTime() && batch.Count() > 0) {
-		c.Min, c.Max = min(c.Min, batch.MaxTimestamp()), max(c.Max, batch.MaxTimestamp())
+	if lowest, ok := b.minByHeader(batch, c.Min); ok && b.hashes == nil {
+		c.Min = lowest
+		c.Max = max(c.Max, batch.MaxTimestamp())
 		return
 	}
+
 	err := walk(batch, func(r *record.Record) {
 		timestamp := r.Timestamp(batch)
 		c.Min, c.Max = min(c.Min, timestamp), max(c.Max, timestamp)
@@ -86,6 +91,24 @@ func (b *Builder) Add(batch record.Batch) {
 		c.Min, c.Max, b.hashes = math.MinInt64, math.MaxInt64, nil
 		b.sets, b.blocks, b.out = nil, nil, nil
 	}
+}
+
+// minByHeader returns the minimum of soFar and the timestamps of batch. ok is false if only the records tell.
+func (b *Builder) minByHeader(batch record.Batch, soFar int64) (lowest int64, ok bool) {
+	// The base timestamp is that of the first record, or a delete horizon.
+	base := batch.BaseTimestamp()
+	single := batch.Count() == 1 && base == batch.MaxTimestamp() && batch.LastOffsetDelta() == 0 &&
+		!batch.DeleteHorizon()
+	if single || batch.LogAppendTime() && batch.Count() > 0 {
+		return min(soFar, batch.MaxTimestamp()), true
+	}
+	if b.Skew == nil {
+		return 0, false
+	}
+
+	// With records out of order, only a batch that may lower the minimum is read: mostly the first few of a chunk.
+	skew, known := b.Skew(batch)
+	return min(soFar, base), known && (skew == 0 || base-skew >= soFar)
 }
 
 var (

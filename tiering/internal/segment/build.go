@@ -6,6 +6,7 @@ import (
 	"github.com/google/uuid"
 
 	"varve/commitlog"
+	"varve/commitlog/record"
 	"varve/metadata"
 )
 
@@ -19,14 +20,17 @@ type Source struct {
 	// indexInterval is index.interval.bytes, by which build makes the two indexes if reindex is true.
 	Reindex       bool
 	IndexInterval int64
+	// Skew is that of skipindex.Builder, for BuildIndexed. It may be nil.
+	Skew func(record.Batch) (ms int64, known bool)
 }
 
 // SealedSource returns a sealed local segment of tp as a source, with the indexes that it has.
 func SealedSource(topic string, tp metadata.TopicPartition, s *commitlog.Sealed) Source {
 	row := metadata.RemoteSegment{TopicPartition: tp, BaseOffset: s.BaseOffset, EndOffset: s.EndOffset,
 		LogBytes: s.Bytes}
-	return Source{Log: s.Log, Bundle: Bundle{Topic: topic, Segment: row, Index: s.Index, TimeIndex: s.TimeIndex,
-		TxnIndex: s.TxnIndex, Producers: s.ProducerSnapshot, LeaderEpochs: s.Epochs}}
+	bundle := Bundle{Topic: topic, Segment: row, Index: s.Index, TimeIndex: s.TimeIndex, TxnIndex: s.TxnIndex,
+		Producers: s.ProducerSnapshot, LeaderEpochs: s.Epochs}
+	return Source{Bundle: bundle, Log: s.Log, Skew: s.TimestampSkew}
 }
 
 // A Built is a segment that is ready to be staged. Until then its owner may change what the Bundle
@@ -44,19 +48,23 @@ type Built struct {
 	// key filter if that one has one.
 	Parent *metadata.RemoteSegment
 
-	source io.ReaderAt // Log, before its owner has limited the rate
+	source    io.ReaderAt     // Log, before its owner has limited the rate
+	skipIndex *builtSkipIndex // of BuildIndexed; it has no key filter
 }
 
 // Build reads and checks every batch of src, and computes the checksums, the chunk table and the
 // indexes. The segment gets a new id unless it has one. src.log must stay readable until the segment
 // is staged. Damage is ErrDamaged or ErrDisplaced.
-func Build(src Source) (*Built, error) {
+func Build(src Source) (*Built, error) { return build(src, nil) }
+
+// build is Build, and calls visit with each sound batch unless that is nil.
+func build(src Source, visit func(record.Batch)) (*Built, error) {
 	b := &Built{Bundle: src.Bundle, Log: src.Log, source: src.Log}
 	row := &b.Segment
 	info := commitlog.SegmentInfo{BaseOffset: row.BaseOffset, EndOffset: row.EndOffset, Bytes: row.LogBytes}
 
 	var err error
-	if b.Sum, err = Summarize(src.Log, info, src.LeaderEpochs); err != nil {
+	if b.Sum, err = summarize(src.Log, info, src.LeaderEpochs, visit); err != nil {
 		return nil, err
 	}
 	if src.Reindex {

@@ -6,7 +6,6 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"hash"
 	"hash/crc32"
 	"io"
 	"slices"
@@ -46,6 +45,7 @@ type Summary struct {
 	StoredEnds []int64
 
 	blocks       []Chunk
+	pieces       []Chunk // see pieceSums
 	blockEnds    []int64 // as StoredEnds
 	recompressed bool    // some batch is: see isRecompressed
 	records      int64
@@ -75,7 +75,7 @@ func summarize(log io.ReaderAt, segment commitlog.SegmentInfo, epochs []commitlo
 	header := make([]byte, record.HeaderSize)
 
 	// The bytes are read once for two checksums: of the block and of the batch.
-	part := crc32.New(objstore.Castagnoli)
+	part := &pieceSums{}
 	own := crc32.New(objstore.Castagnoli)
 	all := io.MultiWriter(part, own)
 	var current bytes.Buffer
@@ -115,7 +115,7 @@ func summarize(log io.ReaderAt, segment commitlog.SegmentInfo, epochs []commitlo
 		}
 
 		// The batch's CRC covers its header in part, that of the block covers all of it.
-		part.Write(header) // hashes do not fail
+		_, _ = part.Write(header) // hashes do not fail
 		own.Reset()
 		own.Write(header[record.ChecksummedFrom:])
 		current.Reset()
@@ -139,6 +139,7 @@ func summarize(log io.ReaderAt, segment commitlog.SegmentInfo, epochs []commitlo
 	}
 
 	s.endBlock(part)
+	s.pieces = part.pieces
 	s.Chunks = joinBlocks(s.blocks)
 	for _, c := range s.Chunks {
 		s.MaxTimestamp = max(s.MaxTimestamp, c.MaxTimestamp)
@@ -179,11 +180,10 @@ func inPlace(b record.Batch, next, end int64, epochs []commitlog.EpochEntry) err
 }
 
 // endBlock gives the last block its checksum.
-func (s *Summary) endBlock(sum hash.Hash32) {
+func (s *Summary) endBlock(sums *pieceSums) {
 	if n := len(s.blocks); n > 0 {
-		s.blocks[n-1].CRC32C = sum.Sum32()
+		s.blocks[n-1].CRC32C = sums.endBlock()
 	}
-	sum.Reset()
 }
 
 // ChunkOf returns the index of the chunk that holds offset; offsets before the first chunk belong

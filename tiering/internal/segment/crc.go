@@ -16,7 +16,10 @@ var bytePowers = func() (powers [31]uint32) {
 }()
 
 // JoinedCRC returns the CRC-32C of the bytes of chunks, which follow each other.
-func JoinedCRC(chunks []Chunk) (crc uint32) {
+func JoinedCRC(chunks []Chunk) (crc uint32) { return extendCRC(0, chunks) }
+
+// extendCRC returns the CRC-32C of bytes with the checksum crc, followed by those of chunks.
+func extendCRC(crc uint32, chunks []Chunk) uint32 {
 	for i := range chunks {
 		for bit, length := 0, chunks[i].Length; length > 0; bit, length = bit+1, length>>1 {
 			if length&1 == 1 {

@@ -8,6 +8,7 @@ import (
 	"io"
 	"sort"
 
+	"varve/commitlog"
 	"varve/internal/bucket/objstore"
 	"varve/metadata"
 )
@@ -34,6 +35,9 @@ func IsDeferred(row *metadata.RemoteSegment) bool {
 
 // DeferCompression is Compress without most of the work: it returns an object that IsDeferred, and reads from b.Log.
 // If b is small, or its first bytes do not compress well, it returns nil and b stays as it is.
+//
+// It reads at most the first block. The checksums of the rest are joined from those that Build took, so bytes that
+// have changed since fail the PUT, as those of an uncompressed object do.
 func (b *Built) DeferCompression(ctx context.Context) (io.ReaderAt, error) {
 	size := b.Segment.LogBytes
 	if size < MinDeferredBytes {
@@ -54,18 +58,18 @@ func (b *Built) DeferCompression(ctx context.Context) (io.ReaderAt, error) {
 		return nil, err
 	}
 	object := &deferredObject{log: b.Log, contentCRC: crc32.Checksum(first, objstore.Castagnoli)}
-	object.add(frame, 0, nil)
+	object.add(frame, Chunk{})
 
 	var ends []int64
-	at, buf := int64(len(first)), make([]byte, maxRawBytes)
+	at, buf := commitlog.Position(len(first)), make([]byte, maxRawBytes)
 	for _, c := range b.units() {
-		for end := int64(c.end()); at < end; {
-			content := buf[:min(end-at, maxRawBytes)]
-			if err := cmp.Or(ctx.Err(), readFullAt(b.Log, content, at)); err != nil {
+		for at < c.end() {
+			raw, err := b.pieceAt(ctx, at, buf[:min(c.end().Sub(at), maxRawBytes)])
+			if err != nil {
 				return nil, err
 			}
-			object.add(rawFrameHeaders(content), at, content)
-			at += int64(len(content))
+			object.add(rawFrameHeaders(raw), raw)
+			at = raw.end()
 		}
 		ends = append(ends, object.size)
 	}
@@ -80,15 +84,31 @@ func (b *Built) DeferCompression(ctx context.Context) (io.ReaderAt, error) {
 	return object, nil
 }
 
+// pieceAt describes len(buf) bytes of b. It reads them into buf only if Build has not taken their checksum: behind the
+// compressed frame, those of the first block are cut at other positions.
+func (b *Built) pieceAt(ctx context.Context, at commitlog.Position, buf []byte) (Chunk, error) {
+	piece := Chunk{Position: at, Length: int32(len(buf))}
+	if crc, known := b.Sum.pieceCRC(piece); known {
+		piece.CRC32C = crc
+		return piece, nil
+	}
+
+	if err := cmp.Or(ctx.Err(), readFullAt(b.Log, buf, int64(at))); err != nil {
+		return Chunk{}, err
+	}
+	piece.CRC32C = crc32.Checksum(buf, objstore.Castagnoli)
+	return piece, nil
+}
+
 // rawFrameHeaders returns what stands before content in a frame that does not compress it.
-func rawFrameHeaders(content []byte) []byte {
+func rawFrameHeaders(content Chunk) []byte {
 	const lastRawBlock = 1 // the low three bits of a block's header, which has its size in the other 21
-	block := len(content)<<3 | lastRawBlock
+	block := content.Length<<3 | lastRawBlock
 
 	out := append(make([]byte, frameHeaderBytes), rawFrameMagic...)
-	out = binary.LittleEndian.AppendUint32(out, uint32(len(content)))
+	out = binary.LittleEndian.AppendUint32(out, uint32(content.Length))
 	out = append(out, byte(block), byte(block>>8), byte(block>>16))
-	putFrameHeader(out, content, len(content))
+	putFrameHeader(out, []Chunk{content}, int(content.Length))
 	return out
 }
 
@@ -107,15 +127,15 @@ type deferredFrame struct {
 	position   int64 // in the segment
 }
 
-// add appends a frame. raw is what the segment has at position.
-func (o *deferredObject) add(head []byte, position int64, raw []byte) {
-	end := o.size + int64(len(head)+len(raw))
-	o.frames = append(o.frames, deferredFrame{start: o.size, end: end, head: head, position: position})
+// add appends a frame. raw describes the bytes of the segment that follow head.
+func (o *deferredObject) add(head []byte, raw Chunk) {
+	end := o.size + int64(len(head)) + int64(raw.Length)
+	o.frames = append(o.frames, deferredFrame{start: o.size, end: end, head: head, position: int64(raw.Position)})
 	o.size = end
 
 	o.storedCRC = crc32.Update(o.storedCRC, objstore.Castagnoli, head)
-	o.storedCRC = crc32.Update(o.storedCRC, objstore.Castagnoli, raw)
-	o.contentCRC = crc32.Update(o.contentCRC, objstore.Castagnoli, raw)
+	o.storedCRC = extendCRC(o.storedCRC, []Chunk{raw})
+	o.contentCRC = extendCRC(o.contentCRC, []Chunk{raw})
 }
 
 // ReadAt implements io.ReaderAt.

@@ -59,8 +59,8 @@ func TestWhatIsNotDeferred(t *testing.T) {
 func TestADeferredObjectIsReadAtAnyPosition(t *testing.T) {
 	t.Parallel()
 	object := &deferredObject{log: bytes.NewReader([]byte("0123456789"))}
-	object.add([]byte("first"), 0, nil)
-	object.add([]byte("ab"), 3, []byte("3456"))
-	object.add([]byte("cd"), 7, []byte("789"))
+	object.add([]byte("first"), Chunk{})
+	object.add([]byte("ab"), Chunk{Position: 3, Length: 4})
+	object.add([]byte("cd"), Chunk{Position: 7, Length: 3})
 	noError(t, iotest.TestReader(io.NewSectionReader(object, 0, object.size), []byte("firstab3456cd789")))
 }

@@ -56,12 +56,12 @@ func addFrameCRC(crc uint32, frame []byte) uint32 {
 }
 
 // putFrameHeader fills in the header at the start of out. The frame follows it in out, and goes on in rest.
-func putFrameHeader(out, rest []byte, contentBytes int) {
+func putFrameHeader(out []byte, rest []Chunk, contentBytes int) {
 	copy(out, frameMagic)
-	binary.BigEndian.PutUint32(out[12:], uint32(len(out)+len(rest)-frameHeaderBytes))
+	binary.BigEndian.PutUint32(out[12:], uint32(len(out)+int(SizeOf(rest))-frameHeaderBytes))
 	binary.BigEndian.PutUint32(out[16:], uint32(contentBytes))
 	crc := crc32.Checksum(out[12:], objstore.Castagnoli)
-	binary.BigEndian.PutUint32(out[8:], crc32.Update(crc, objstore.Castagnoli, rest))
+	binary.BigEndian.PutUint32(out[8:], extendCRC(crc, rest))
 }
 
 // frameSizes returns the size of the frame that data begins with, header included, and of its content.

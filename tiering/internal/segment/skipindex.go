@@ -22,10 +22,40 @@ func (b *Built) maxRecords() int64 {
 	return b.Sum.records
 }
 
-// BuildSkipIndex reads the batches of b once more, and returns the results of skipindex.Builder.Finish. memory is in
-// bytes; 0: no key filter. Damage is ErrDamaged or objstore.ErrChecksum.
+// A builtSkipIndex is the results of skipindex.Builder.Finish.
+type builtSkipIndex struct {
+	data         []byte
+	minTimestamp int64
+}
+
+// BuildIndexed is Build for a segment that will be staged without a key filter: the same pass makes its skip index,
+// unless ctx ends. A filter has a pass of its own, or its memory would be held while the segment is compressed and sent.
+func BuildIndexed(ctx context.Context, src Source) (*Built, error) {
+	builder := skipindex.NewBuilder(&src.Segment, 0, 0)
+	builder.Skew = src.Skew
+	b, err := build(src, func(batch record.Batch) {
+		if ctx.Err() == nil {
+			builder.Add(batch)
+		}
+	})
+	if err != nil || ctx.Err() != nil {
+		return b, err
+	}
+
+	builder.SetChecksum(b.Segment.LogCRC32C)
+	data, minTimestamp := builder.Finish()
+	b.skipIndex = &builtSkipIndex{data: data, minTimestamp: minTimestamp}
+	return b, nil
+}
+
+// BuildSkipIndex returns the results of skipindex.Builder.Finish. It reads the batches of b once more, unless
+// BuildIndexed has made them. memory is in bytes; 0: no key filter. Damage is ErrDamaged or objstore.ErrChecksum.
 func BuildSkipIndex(ctx context.Context, bucket objstore.Bucket, b *Built, memory int64) (index []byte,
 	minTimestamp int64, err error) {
+	if b.skipIndex != nil && memory == 0 {
+		return b.skipIndex.data, b.skipIndex.minTimestamp, nil
+	}
+
 	row := &b.Segment
 	builder := skipindex.NewBuilder(row, b.maxRecords(), memory)
 	add := func(batch record.Batch) error {

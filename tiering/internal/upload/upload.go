@@ -264,7 +264,8 @@ func (up *Uploader) UploadSegment(ctx context.Context, p tier.Partition, epoch i
 	if err != nil {
 		return err
 	}
-	u, err := up.OpenUpload(ctx, p, part)
+	withSkipIndex := !up.BuildsKeyFilters(p.Config())
+	u, err := up.openUpload(ctx, p, part, withSkipIndex)
 	if err != nil {
 		return err
 	}
@@ -300,6 +301,13 @@ const bufferBytes = 4 << 20
 
 // OpenUpload waits for memory, opens a part of a segment, and reads it once. The caller must hold no other upload.
 func (up *Uploader) OpenUpload(ctx context.Context, p tier.Partition, part SegmentPart) (*Upload, error) {
+	return up.openUpload(ctx, p, part, false)
+}
+
+// openUpload is OpenUpload. withSkipIndex makes that in the same pass, which is wasted unless the upload is staged
+// without a key filter.
+func (up *Uploader) openUpload(ctx context.Context, p tier.Partition, part SegmentPart,
+	withSkipIndex bool) (*Upload, error) {
 	started := time.Now()
 	pool := up.Config.Memory.Uploads
 	if err := pool.Acquire(ctx, bufferBytes); err != nil {
@@ -321,8 +329,15 @@ func (up *Uploader) OpenUpload(ctx context.Context, p tier.Partition, part Segme
 		pool.Release(held)
 	}
 
+	var b *segment.Built
+	source := segment.SealedSource(p.Topic(), p.Key(), sealed)
+	if withSkipIndex {
+		b, err = segment.BuildIndexed(ctx, source)
+	} else {
+		b, err = segment.Build(source)
+	}
+
 	// When the bytes are damaged, Verify notes that of the segment, and it is repaired.
-	b, err := segment.Build(segment.SealedSource(p.Topic(), p.Key(), sealed))
 	if err != nil {
 		release()
 		return nil, errors.Join(p.Log().Verify(part.base), err)
