@@ -19,6 +19,8 @@ import (
 type Storage struct {
 	// Scratch is where compressed objects wait for their upload. nil: nothing is compressed.
 	Scratch segment.Scratch
+	// SpareMemory takes their first bytes instead while it has room. It may be nil.
+	SpareMemory *memory.Pool
 	// Class returns the storage class for a row with its final sizes. It may be nil.
 	Class func(row *metadata.RemoteSegment) string
 	// AwaitsMerge reports whether b keeps the default class, for a merge to read it. It may be nil.
@@ -86,7 +88,7 @@ func (s Storage) compress(ctx context.Context, b *segment.Built, policy UploadPo
 	}
 
 	policy.Compressing.Begin(time.Now())
-	object, err := b.Compress(ctx, policy.Level, s.Scratch)
+	object, err := b.Compress(ctx, policy.Level, s.Scratch, s.SpareMemory)
 	policy.Compressing.End(time.Now(), b.Segment.LogBytes)
 	if object == nil {
 		return b.Log, func() {}, err

@@ -1,12 +1,12 @@
 package segment
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"hash/crc32"
 	"io"
 
+	"varve/internal/base/memory"
 	"varve/internal/bucket/objstore"
 )
 
@@ -16,33 +16,23 @@ const (
 	// One sample is compressed for each MiB of a segment, up to maxSamples, to see whether the rest is worth it.
 	sampleBytes = 64 << 10
 	maxSamples  = 32
-	// maxSpoolMemory is how many compressed bytes wait for their upload in memory. More go to a file.
-	maxSpoolMemory = 1 << 20
 )
-
-// A ScratchFile is a temporary file, which Close removes.
-type ScratchFile interface {
-	io.ReaderAt
-	io.WriterAt
-	io.Closer
-}
-
-// Scratch returns a file for about so many bytes, or an error if there is no room for them.
-type Scratch func(bytes int64) (ScratchFile, error)
 
 // pays reports whether compression has saved a tenth.
 func pays(stored, content int64) bool { return stored*10 <= content*9 }
 
 // Compress returns the compressed .log object of b, which the caller closes, and describes it in b's
-// bundle. If that does not pay, or fails, it returns nil and b stays as it is.
-func (b *Built) Compress(ctx context.Context, level Level, scratch Scratch) (object *Spool, err error) {
+// bundle. If that does not pay, or fails, it returns nil and b stays as it is. spare, which may be nil, lends memory in
+// place of scratch.
+func (b *Built) Compress(ctx context.Context, level Level, scratch Scratch, spare *memory.Pool) (object *Spool,
+	err error) {
 	size := b.Segment.LogBytes
 	buf := make([]byte, min(size, maxFrameBytes))
 	if worth, err := isCompressible(b.Log, size, level, buf); !worth || err != nil {
 		handledBytes.Add(size)
 		return nil, err
 	}
-	out := &Spool{scratch: scratch}
+	out := &Spool{scratch: scratch, pool: spare}
 	defer func() {
 		if object == nil {
 			out.Close()
@@ -118,47 +108,4 @@ func readFullAt(r io.ReaderAt, p []byte, offset int64) error {
 		return err
 	}
 	return nil
-}
-
-// A Spool holds a compressed object until it is uploaded: drivers need its size and checksum first,
-// and read it more than once.
-type Spool struct {
-	scratch Scratch
-	size    int64
-	memory  []byte
-	file    ScratchFile // nil: all is in memory
-}
-
-// append adds p, with which the share done of the object is there.
-func (s *Spool) append(p []byte, done float64) error {
-	at := s.size
-	if s.size += int64(len(p)); s.size <= maxSpoolMemory {
-		s.memory = append(s.memory, p...)
-		return nil
-	}
-	if s.file == nil {
-		file, err := s.scratch(int64(float64(s.size) / done))
-		if err != nil {
-			return err
-		}
-		p, at = append(s.memory, p...), 0
-		s.file, s.memory = file, nil
-	}
-	_, err := s.file.WriteAt(p, at)
-	return err
-}
-
-// ReadAt implements io.ReaderAt.
-func (s *Spool) ReadAt(p []byte, offset int64) (int, error) {
-	if s.file != nil {
-		return s.file.ReadAt(p, offset)
-	}
-	return bytes.NewReader(s.memory).ReadAt(p, offset)
-}
-
-// Close frees the file, if there is one.
-func (s *Spool) Close() {
-	if s.file != nil {
-		_ = s.file.Close() // its content is not needed any more
-	}
 }

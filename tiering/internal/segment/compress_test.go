@@ -76,7 +76,7 @@ func (o twoObjects) Stat(context.Context, string) (objstore.ObjectInfo, error) {
 func compressed(t *testing.T, b *Built) twoObjects {
 	t.Helper()
 	scratch := func(int64) (ScratchFile, error) { return os.CreateTemp(t.TempDir(), "") }
-	spool, err := b.Compress(t.Context(), DefaultLevel, scratch)
+	spool, err := b.Compress(t.Context(), DefaultLevel, scratch, nil)
 	if spool == nil {
 		t.Fatalf("not compressed: %v", err)
 	}
@@ -203,7 +203,7 @@ func TestIncompressibleDataIsOnlySampled(t *testing.T) {
 	b, log := buildOf(t, noise(8<<20))
 	reads := &countedReads{ReaderAt: b.Log}
 	b.Log = reads
-	spool, err := b.Compress(t.Context(), DefaultLevel, nil)
+	spool, err := b.Compress(t.Context(), DefaultLevel, nil, nil)
 	if version := b.Encode()[7]; spool != nil || err != nil || reads.bytes > len(log)/10 || version != 1 {
 		t.Errorf("%v; %d bytes were read, the bundle has version %d", err, reads.bytes, version)
 	}
@@ -214,7 +214,7 @@ func TestCompressChecksItsInput(t *testing.T) {
 	t.Parallel()
 	b, log := buildOf(t, prose(5000))
 	log[1000] ^= 1
-	if spool, err := b.Compress(t.Context(), DefaultLevel, nil); spool != nil || !errors.Is(err, ErrDamaged) {
+	if spool, err := b.Compress(t.Context(), DefaultLevel, nil, nil); spool != nil || !errors.Is(err, ErrDamaged) {
 		t.Errorf("a bit that flipped after Build: %v", err)
 	}
 }

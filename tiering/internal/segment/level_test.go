@@ -30,7 +30,7 @@ func TestEachLevelGivesTheSegmentBack(t *testing.T) {
 		b, log := buildOf(t, events(1500<<10), noise(100), events(5000))
 		spool, err := b.Compress(t.Context(), level, func(int64) (ScratchFile, error) {
 			return os.CreateTemp(t.TempDir(), "")
-		})
+		}, nil)
 		noError(t, err)
 		object := make([]byte, b.Segment.StoredBytes)
 		noError(t, readFullAt(spool, object, 0))

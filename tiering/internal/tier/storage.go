@@ -67,6 +67,7 @@ func (s *State) storageOf(tp metadata.TopicPartition) (storage manifest.Storage)
 		storage.Scratch = func(bytes int64) (segment.ScratchFile, error) {
 			return s.OptionalScratch("compression", p, bytes)
 		}
+		storage.SpareMemory = s.Config.Memory.Uploads
 	}
 	storage.KeyFilter = s.BuildsKeyFilters(c)
 	storage.FilterMemory = s.Config.Memory.KeyFilters
