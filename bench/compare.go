@@ -62,7 +62,7 @@ func (o options) compare(binaries []string) error {
 		return fmt.Errorf("-compare runs only sustained loads, and %s is none: see -list", measures[i].name)
 	}
 
-	// Logs are deleted only at the end: with the mount option discard, a deletion stalls syncs for seconds.
+	// Directories are deleted only at the end: with the mount option discard, that stalls syncs for seconds.
 	base, err := tempDir(o.dir, "varve-bench")
 	if err != nil {
 		return err

@@ -263,11 +263,7 @@ func (s *sustainedRun) topicOf(name string) (*tieredTopic, error) {
 		s.brokers[product] = d
 	}
 
-	setting := variants[name].setting
-	if s.quick {
-		setting = "local.retention.bytes=-2" // the disk keeps everything
-	}
-	t, err := newTieredTopic(s.brokers[product], name, s.load, setting)
+	t, err := newTieredTopic(s.brokers[product], name, s.load, variants[name].setting)
 	if err == nil && s.load.beside != nil {
 		err = t.addHistory(s.historyBytes())
 	}
