@@ -8,6 +8,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"varve/internal/base/wait"
 )
 
 // A trace has the calls that operations have got, in order.
@@ -104,7 +106,7 @@ func TestABatchThatHangsHoldsUpNobodyForLong(t *testing.T) {
 		p.Batch(func() {
 			ops[0].due.Store(true)
 			p.Touch("a")
-			time.Sleep(2 * sweepInterval)
+			wait.Sleep(t.Context(), 2 * sweepInterval)
 			tr.want(t, "resume a", "finish a")
 		})
 	})
@@ -128,13 +130,13 @@ func TestParkedOperationsExpire(t *testing.T) {
 	withParked(t, []string{"a"}, func(t *testing.T, p *Purgatory[string], tr *trace, _ []*tracedOperation) {
 		ctx, cancel := context.WithCancel(t.Context())
 		p.Park(ctx, time.Now().Add(time.Hour), "b", &tracedOperation{name: "b", trace: tr})
-		time.Sleep(time.Minute)
+		wait.Sleep(t.Context(), time.Minute)
 		tr.want(t)
 
 		cancel()
-		time.Sleep(2 * sweepInterval)
+		wait.Sleep(t.Context(), 2 * sweepInterval)
 		tr.want(t, "expire b", "finish b")
-		time.Sleep(time.Hour)
+		wait.Sleep(t.Context(), time.Hour)
 		tr.want(t, "expire a", "finish a")
 
 		p.mu.Lock()
