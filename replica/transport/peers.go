@@ -193,7 +193,7 @@ func (l *line) ask(req kmsg.Request) (<-chan answer, error) {
 // listen hands out answers until the connection ends, and returns why it did.
 func (l *line) listen() error {
 	for {
-		resp, err := l.conn.Receive()
+		resp, err := l.receive()
 		if err != nil {
 			return err
 		}
@@ -210,6 +210,18 @@ func (l *line) listen() error {
 		l.mu.Unlock()
 		next <- answer{resp: resp}
 	}
+}
+
+// receive returns the next answer in memory of its own. Those of a connection point into buffers that it reuses, with
+// their records and tagged fields, while those who have asked may still read them.
+func (l *line) receive() (kmsg.Response, error) {
+	borrowed, err := l.conn.Receive()
+	if err != nil {
+		return nil, err
+	}
+	own := kmsg.ResponseForKey(borrowed.Key())
+	own.SetVersion(borrowed.GetVersion())
+	return own, own.ReadFrom(borrowed.AppendTo(nil))
 }
 
 // end closes the connection, and fails what has no answer.

@@ -52,6 +52,52 @@ func (w *wire) Close() error {
 	return nil
 }
 
+// reusingWire has the records of all its answers in one buffer, as a real connection has in two.
+type reusingWire struct {
+	wire
+	buffer [1]byte
+}
+
+func (w *reusingWire) Dial(context.Context, *metadata.Broker, string) (replica.Conn, error) {
+	return w, nil
+}
+
+func (w *reusingWire) Receive() (kmsg.Response, error) {
+	resp, err := w.wire.Receive()
+	if fetched, ok := resp.(*kmsg.FetchResponse); ok {
+		w.buffer[0]++
+		fetched.Topics = []kmsg.FetchResponseTopic{{
+			Partitions: []kmsg.FetchResponseTopicPartition{{RecordBatches: w.buffer[:]}}}}
+		fetched.UnknownTags.Set(1000, w.buffer[:])
+	}
+	return resp, err
+}
+
+func TestAnAnswerMayBeKept(t *testing.T) {
+	t.Parallel()
+	im := &metadata.Image{Brokers: map[metadata.BrokerID]*metadata.Broker{2: {ID: 2}}}
+	network := &reusingWire{wire: wire{answers: make(chan kmsg.Response, 1), closed: make(chan struct{})}}
+	p := NewPeers(network, "test", func() *metadata.Image { return im })
+	defer p.Close()
+
+	var all []*kmsg.FetchResponse
+	for range 3 {
+		resp, err := p.Ask(t.Context(), 2, &kmsg.FetchRequest{Version: 12})
+		if err != nil {
+			t.Fatal(err)
+		}
+		all = append(all, resp.(*kmsg.FetchResponse))
+	}
+	for i, resp := range all {
+		var tag []byte
+		resp.UnknownTags.Each(func(_ uint32, value []byte) { tag = value })
+		want := string(rune(i + 1))
+		if records := resp.Topics[0].Partitions[0].RecordBatches; string(records) != want || string(tag) != want {
+			t.Errorf("answer %d has the records %v and the tag %v", i+1, records, tag)
+		}
+	}
+}
+
 // TestALostConnectionIsReplaced: when a firewall has forgotten a connection between two brokers,
 // transactions stand still for some seconds, and not until TCP gives up.
 func TestALostConnectionIsReplaced(t *testing.T) {
