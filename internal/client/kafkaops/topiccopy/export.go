@@ -88,7 +88,8 @@ func (e *export) run(ctx context.Context, o Options, cfg kafkaops.SnapshotConfig
 		cfg.Resumes = o.resumptionAt(ctx, cfg, stable, start)
 	}
 	if cfg.Resumes != nil {
-		cfg.Remedy = "export the whole topic, without --start-offsets"
+		cfg.Remedy = "export the whole topic, without --start-offsets. A higher delete.retention.ms brings no " +
+			"tombstone back, and would only hide this error"
 	}
 	if cfg.Resumes != nil && o.PreviousRun.IsZero() {
 		cfg.Remedy = "say with --previous-run when the last export began, or " + cfg.Remedy
