@@ -43,8 +43,8 @@ func newSyncer(d *Dir) *syncer {
 	return s
 }
 
-// AroundPublish has around call publish, which tells the owners of the logs that one sync has made durable. So these can
-// do their work for all of them at once. around holds up the next sync, so it must not block. It may be called
+// AroundPublish has around call publish, which tells the owners of the logs that one sync has made durable. So these
+// can do their work for all of them at once. around holds up the next sync, so it must not block. It may be called
 // concurrently.
 func (d *Dir) AroundPublish(around func(publish func())) { d.syncer.around.Store(&around) }
 

@@ -98,7 +98,7 @@ func (w *Pending) Wait(ctx context.Context, timeout time.Duration) []PartitionRe
 	return w.results
 }
 
-// A receiver gets the results of a produce. Its methods must not block: they may run on the goroutine that syncs a disk.
+// A receiver gets the results of a produce. Its methods must not block: they may hold up the next sync.
 type receiver interface {
 	// Acknowledged is called once, with what Wait would return.
 	Acknowledged([]PartitionResult)

@@ -86,11 +86,11 @@ func (p *peer) wantCodes(corr int32, want ...error) {
 
 func (p *peer) wantSilence() {
 	p.t.Helper()
-	p.conn.SetReadDeadline(time.Now().Add(20 * time.Millisecond))
+	_ = p.conn.SetReadDeadline(time.Now().Add(20 * time.Millisecond))
 	if n, err := p.conn.Read(make([]byte, 1)); !errors.Is(err, os.ErrDeadlineExceeded) {
 		p.t.Fatalf("got %d bytes: %v", n, err)
 	}
-	p.conn.SetReadDeadline(time.Now().Add(testTimeout))
+	_ = p.conn.SetReadDeadline(time.Now().Add(testTimeout))
 }
 
 func TestNoResponseLeavesBeforeItsSync(t *testing.T) {
@@ -151,7 +151,7 @@ func (r ackRig) stall(requests int) *peer {
 	for i := range int32(requests) {
 		frames = append(frames, encode(req, i)...)
 	}
-	go p.conn.Write(frames)
+	go func() { _, _ = p.conn.Write(frames) }()
 
 	eventually(r.t, "the connection to stall", func() bool {
 		c.answers.mu.Lock()

@@ -83,7 +83,8 @@ func (b *fetchBody) isOneVector() bool {
 		return false
 	}
 	isFile := func(p commitlog.Piece) bool { return p.File != nil }
-	return !slices.ContainsFunc(b.records, func(s *commitlog.Slice) bool { return slices.ContainsFunc(s.Pieces, isFile) })
+	hasFile := func(s *commitlog.Slice) bool { return slices.ContainsFunc(s.Pieces, isFile) }
+	return !slices.ContainsFunc(b.records, hasFile)
 }
 
 // appendTo appends the bytes of b, which isOneVector, without a copy.

@@ -161,8 +161,8 @@ func (a *answers) complete(x *exchange, r reply) {
 	a.resumeWriting()
 }
 
-// resumeWriting is the work of the writer, which may wait for the peer. When nothing is left to write, it sends what was
-// gathered, and looks once more.
+// resumeWriting is the work of the writer, which may wait for the peer. When nothing is left to write, it sends what
+// was gathered, and looks once more.
 func (a *answers) resumeWriting() {
 	a.mu.Lock()
 	for {

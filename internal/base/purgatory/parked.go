@@ -133,7 +133,7 @@ func (p *Purgatory[K]) takeDueLocked() []parked {
 	return due
 }
 
-// sweep expires operations, and also resumes those that wait for a Batch that takes long. It repeats while any is parked.
+// sweep expires operations, and resumes those that wait for a slow Batch. It repeats while any is parked.
 func (p *Purgatory[K]) sweep() {
 	now := time.Now()
 	p.mu.Lock()

@@ -106,7 +106,7 @@ func TestABatchThatHangsHoldsUpNobodyForLong(t *testing.T) {
 		p.Batch(func() {
 			ops[0].due.Store(true)
 			p.Touch("a")
-			wait.Sleep(t.Context(), 2 * sweepInterval)
+			wait.Sleep(t.Context(), 2*sweepInterval)
 			tr.want(t, "resume a", "finish a")
 		})
 	})
@@ -134,7 +134,7 @@ func TestParkedOperationsExpire(t *testing.T) {
 		tr.want(t)
 
 		cancel()
-		wait.Sleep(t.Context(), 2 * sweepInterval)
+		wait.Sleep(t.Context(), 2*sweepInterval)
 		tr.want(t, "expire b", "finish b")
 		wait.Sleep(t.Context(), time.Hour)
 		tr.want(t, "expire a", "finish a")

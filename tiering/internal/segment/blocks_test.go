@@ -93,7 +93,10 @@ func TestWrongBlocksAreReportedAndFailNoRead(t *testing.T) {
 			b.BlockEnds[len(b.BlockEnds)-1]++
 			return b.Encode()
 		}},
-		"other offset": {isDecoded: true, spoil: func(b *Built) []byte { b.Blocks[1].FirstOffset++; return b.Encode() }},
+		"other offset": {isDecoded: true, spoil: func(b *Built) []byte {
+			b.Blocks[1].FirstOffset++
+			return b.Encode()
+		}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -29,7 +29,7 @@ type builtSkipIndex struct {
 }
 
 // BuildIndexed is Build for a segment that will be staged without a key filter: the same pass makes its skip index,
-// unless ctx ends. A filter has a pass of its own, or its memory would be held while the segment is compressed and sent.
+// unless ctx ends. A filter has a pass of its own, or its memory would be held until the segment is sent.
 func BuildIndexed(ctx context.Context, src Source) (*Built, error) {
 	builder := skipindex.NewBuilder(&src.Segment, 0, 0)
 	builder.Skew = src.Skew

@@ -26,7 +26,8 @@ func TestASpoolTakesOnlySpareMemory(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			want := noise(size)
-			s := &Spool{pool: c.pool, scratch: func(int64) (ScratchFile, error) { return os.CreateTemp(t.TempDir(), "") }}
+			scratch := func(int64) (ScratchFile, error) { return os.CreateTemp(t.TempDir(), "") }
+			s := &Spool{pool: c.pool, scratch: scratch}
 			for piece := range slices.Chunk(want, 300_000) {
 				noError(t, s.append(piece, 0.5))
 			}
