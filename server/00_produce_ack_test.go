@@ -136,7 +136,7 @@ func TestOnlyWhatIsNotAcknowledgedTimesOut(t *testing.T) {
 	r.holdDisk(r.nodes[2])
 	p := dial(t, r.addr(1))
 	req := produceTo("copied", "alone")
-	req.TimeoutMillis = 1000
+	req.TimeoutMillis = 5000 // ample for the sync of the other topic
 	p.wantCodes(p.send(req), kerr.RequestTimedOut, nil)
 }
 

@@ -58,6 +58,7 @@ type Snapshot struct {
 	cfg     SnapshotConfig
 	catchUp CatchUp
 	jumps   []Span
+	hasGaps bool // unlike that of catchUp, it stays set
 
 	began     time.Time
 	resumable Resumption // for a later read; its HasGaps stays set until this one has ended well
@@ -93,6 +94,9 @@ func (s *Snapshot) Compacts() bool { return s.cfg.Compaction.IsOn }
 
 // IsResumed reports whether the read continues an earlier one.
 func (s *Snapshot) IsResumed() bool { return s.cfg.Resumes != nil }
+
+// HasGaps reports whether offsets that were read have lost their records.
+func (s *Snapshot) HasGaps() bool { return s.hasGaps }
 
 // IsCatchingUp reports whether Extend has moved the end.
 func (s *Snapshot) IsCatchingUp() bool { return s.catchUp.rounds > 0 }
@@ -133,6 +137,7 @@ func (s *Snapshot) NoteRecord(offset int64, key []byte, isValue bool) {
 
 // NoteGap notes that some offsets have lost their records.
 func (s *Snapshot) NoteGap() {
+	s.hasGaps = true
 	s.catchUp.HasGaps = true
 	s.resumable.HasGaps = true
 }

@@ -216,6 +216,10 @@ func TestAnExportOfChangesTakesTheTimeOfTheLastOne(t *testing.T) {
 		}
 	}
 	testcli.MustSay(t, `"records":1`, r.on(changes+" --previous-run=-1h")...)
+	_, said, err := testcli.RunWithStderr(t, r.on(changes+" --previous-run=-1h")...)
+	if err != nil || !strings.Contains(said, "If delete.retention.ms was raised") {
+		t.Errorf("an export that depends on the setting: %v\n%s", err, said)
+	}
 	testcli.MustRefuse(t, "lies in the future", r.on(changes+" --previous-run=2999-01-01T00:00:00Z")...)
 	testcli.MustRefuse(t, "is for --start-offsets", r.on("topic copy state --to-file - --previous-run=-1h")...)
 }

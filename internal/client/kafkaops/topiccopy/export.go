@@ -107,6 +107,13 @@ func (e *export) run(ctx context.Context, o Options, cfg kafkaops.SnapshotConfig
 		end, doubt = e.snapshot.Extend(ctx, end)
 	}
 
+	// No earlier value of the setting is known, so only the user can tell.
+	if doubt == nil && e.snapshot.IsResumed() && e.snapshot.Compacts() && e.snapshot.HasGaps() {
+		o.Note(fmt.Sprintf("compaction has removed records of partition %d behind its start offset. If "+
+			"delete.retention.ms was raised since the last export, deletions may be missing: export the whole topic",
+			e.result.Partition))
+	}
+
 	e.result.NextOffset = kafkaops.OrNil(e.next)
 	switch {
 	case doubt != nil && !errors.Is(doubt, kafkaops.ErrUncheckedDeletions): // no import may take the file for whole
