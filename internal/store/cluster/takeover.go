@@ -31,28 +31,35 @@ func (s *Store) TakeOver(ctx context.Context, offline []*metadata.Partition, der
 		if err != nil {
 			return false, err
 		}
-		set, err := readUnwritable(ctx, tx)
-		if err != nil {
-			return false, err
-		}
-
-		elected = nil
-		for turn, p := range locked {
-			if next := bucketisr.Elect(p, brokers, turn); next != p {
-				elected = append(elected, set.RebuildElsewhere(next, brokers))
-			}
-		}
-		if err := image.SavePartitions(ctx, tx, elected); err != nil || len(elected) == 0 {
-			return false, err
-		}
-		topics, indexes = keysOf(elected)
-
-		// After a crash, the new leader raises the final offset when it has read the tail.
-		_, err = tx.Exec(ctx, `UPDATE partition SET takeover_epoch = leader_epoch,
-			final_offset = coalesce(final_offset, CASE WHEN bucket_in_sync THEN 0 END) WHERE `+inKeys, topics, indexes)
-		return true, err
+		elected, err = electFromBucket(ctx, tx, locked, brokers)
+		return len(elected) > 0, err
 	})
 	return len(elected), err
+}
+
+// electFromBucket elects leaders that go on from the bucket, and returns the partitions that have got one. REQUIRES:
+// offline and brokers are locked, and the bucket has all of offline whole.
+func electFromBucket(ctx context.Context, tx pgx.Tx, offline []*metadata.Partition,
+	brokers image.BrokersByID) (elected []*metadata.Partition, _ error) {
+	set, err := readUnwritable(ctx, tx)
+	if err != nil {
+		return nil, err
+	}
+
+	for turn, p := range offline {
+		if next := bucketisr.Elect(p, brokers, turn); next != p {
+			elected = append(elected, set.RebuildElsewhere(next, brokers))
+		}
+	}
+	if err := image.SavePartitions(ctx, tx, elected); err != nil || len(elected) == 0 {
+		return nil, err
+	}
+
+	// After a crash, the new leader raises the final offset when it has read the tail.
+	topics, indexes := keysOf(elected)
+	_, err = tx.Exec(ctx, `UPDATE partition SET takeover_epoch = leader_epoch,
+		final_offset = coalesce(final_offset, CASE WHEN bucket_in_sync THEN 0 END) WHERE `+inKeys, topics, indexes)
+	return elected, err
 }
 
 // inKeys selects the partitions of keysOf.
