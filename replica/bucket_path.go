@@ -65,6 +65,12 @@ func (p bucketReplica) RebuiltIn() int32 {
 	return p.machine.rebuilt
 }
 
+func (p bucketReplica) RebuiltEnd() int64 {
+	p.machine.Lock()
+	defer p.machine.Unlock()
+	return p.machine.rebuiltEnd
+}
+
 func (p *Partition) viaBucket() bool { return p.cfg.Load().Replication.ViaBucket }
 
 // awaitsBucket reports whether even acks=1 has to wait for the high watermark.

@@ -6,6 +6,7 @@ import (
 	"errors"
 
 	"varve/commitlog"
+	"varve/internal/replication/rebuilt"
 	"varve/metadata"
 )
 
@@ -35,7 +36,7 @@ func adaptStore(store Store) completeStore {
 		YieldStore
 		RenewStore
 		OriginStore
-		GroupStore
+		recoveredStore
 		takeoverStore
 		lossStore
 		rebuildStore
@@ -45,7 +46,7 @@ func adaptStore(store Store) completeStore {
 		ownOr[YieldStore](store, older),
 		ownOr[RenewStore](store, older),
 		ownOr[OriginStore](store, older),
-		ownOr[GroupStore](store, older),
+		ownOr[recoveredStore](store, oneByOne{ownOr[GroupStore](store, older)}),
 		ownOr[takeoverStore](store, older),
 		ownOr[lossStore](store, older),
 		ownOr[rebuildStore](store, older),
@@ -69,6 +70,34 @@ func adaptRestorer(restorer Restorer) TieredRestorer {
 		ownOr[tieredHistory](restorer, olderRestorer{}),
 		ownOr[removedUploader](restorer, olderRestorer{}),
 	}
+}
+
+// adaptRebuilder is adaptRestorer for a rebuilder.
+func adaptRebuilder(restorer Restorer) rebuilder {
+	if restorer == nil {
+		return nil
+	}
+	return ownOr[rebuilder](restorer, segmentsOnly{restorer})
+}
+
+// segmentsOnly is a rebuilder that fills no log.
+type segmentsOnly struct{ Restorer }
+
+func (r segmentsOnly) Rebuild(ctx context.Context, tp metadata.TopicPartition, _ rebuilt.FillFunc) (end rebuilt.End,
+	err error) {
+	end.Offset, end.Epochs, end.Producers, err = r.Restored(ctx, tp)
+	return end, err
+}
+
+// oneByOne is a recoveredStore with a transaction for each log.
+type oneByOne struct{ GroupStore }
+
+func (s oneByOne) SetAllRecovered(ctx context.Context, self metadata.BrokerID, logs []rebuilt.Log) ([]error, error) {
+	refusals := make([]error, len(logs))
+	for i, l := range logs {
+		refusals[i] = s.SetRecoveredAt(ctx, l.TopicPartition, self, l.LeaderEpoch, l.End)
+	}
+	return refusals, nil
 }
 
 // ownOr returns implementation if that is a T, or else fallback.

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"varve/commitlog"
+	"varve/internal/replication/rebuilt"
 	"varve/metadata"
 )
 
@@ -40,7 +41,8 @@ func (r *errands) recordDir(e recordDir) event {
 		if p.dir().Failure() != nil {
 			return nil
 		}
-		return r.m.dirs.assign(metadata.DirAssignment{TopicPartition: p.key, Dir: p.dir().ID(), Moved: p.moved})
+		assignment := metadata.DirAssignment{TopicPartition: p.key, Dir: p.dir().ID(), Moved: p.moved}
+		return write(r.m.ctx, r.m.writers.dirs, assignment)
 	}) {
 		return nil
 	}
@@ -84,13 +86,21 @@ func (r *errands) readBucket(e readBucket) event {
 	r.m.cfg.Logger.Info("reading where the bucket ends, to go on from there", "topic", r.p.topic,
 		"partition", r.p.key.Partition, "leader_epoch", e.epoch)
 
-	found := bucketEvent{epoch: e.epoch}
-	if r.m.restorer != nil && !r.m.retry(r.p, e.epoch, "reading the bucket's end", func() (err error) {
-		found.end, found.epochs, found.snapshot, err = r.m.restorer.Restored(r.m.ctx, r.p.key)
+	var end rebuilt.End
+	fill := func(tail rebuilt.Tail) error { return r.p.fill(e.epoch, tail) }
+	if r.m.rebuilder != nil && !r.m.retry(r.p, e.epoch, "reading the bucket's end", func() (err error) {
+		end, err = r.m.rebuilder.Rebuild(r.m.ctx, r.p.key, fill)
 		return err
 	}) {
 		return nil
 	}
+
+	// Once Postgres knows of the rebuilt log, elections rely on this disk.
+	if !r.m.retry(r.p, e.epoch, "syncing the rebuilt log", r.p.awaitDurable) {
+		return nil
+	}
+	found := bucketEvent{epoch: e.epoch, end: end.Offset, epochs: end.Epochs, snapshot: end.Producers,
+		final: end.Final, filled: end.Filled}
 
 	// The machine compares what the log has with what the bucket has, and keeps the log if
 	// it goes on from there.
@@ -137,7 +147,8 @@ func (r *errands) reportRebuilt(e reportRebuilt) event {
 		return nil
 	}
 	if !r.m.retry(r.p, e.epoch, "recording the rebuilt log", func() error {
-		return r.m.store.SetRecoveredAt(r.m.ctx, r.p.key, r.m.cfg.Self, e.epoch, e.lostFrom)
+		log := rebuilt.Log{TopicPartition: r.p.key, LeaderEpoch: e.epoch, End: e.lostFrom}
+		return write(r.m.ctx, r.m.writers.recovered, log)
 	}) {
 		return nil
 	}

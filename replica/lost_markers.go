@@ -94,13 +94,18 @@ func (r *errands) writeLostMarkers(epoch int32, known []commitlog.TxnEnd) bool {
 		if err := m.endByRows(p, epoch, time.Since(written)); err != nil {
 			return err
 		}
-
-		isDurable := func() bool { return l.Durable() >= l.End() }
-		if !m.waiters.Await(m.ctx, markerSyncWait, []metadata.TopicPartition{p.key}, isDurable) {
-			return errors.New("the log is not durable yet")
-		}
-		return nil
+		return p.awaitDurable()
 	})
+}
+
+// awaitDurable waits for up to markerSyncWait until the disk has all of the log.
+func (p *Partition) awaitDurable() error {
+	m, l := p.manager, p.log.Load()
+	isDurable := func() bool { return l.Durable() >= l.End() }
+	if !m.waiters.Await(m.ctx, markerSyncWait, []metadata.TopicPartition{p.key}, isDurable) {
+		return errors.New("the log is not durable yet")
+	}
+	return nil
 }
 
 // endByRows ends the open transactions of p that Config.EndOrphans decides.

@@ -131,11 +131,12 @@ const (
 
 // Manager owns every Partition of this broker and follows the metadata image.
 type Manager struct {
-	cfg      Config
-	metrics  *metrics
-	store    completeStore  // cfg.Store
-	restorer TieredRestorer // cfg.Restorer; nil without a bucket
-	waiters  purgatory.Purgatory[metadata.TopicPartition]
+	cfg       Config
+	metrics   *metrics
+	store     completeStore  // cfg.Store
+	restorer  TieredRestorer // cfg.Restorer; nil without a bucket
+	rebuilder rebuilder      // cfg.Restorer; nil without a bucket
+	waiters   purgatory.Purgatory[metadata.TopicPartition]
 
 	elsewhere Traffic // of requests for partitions that are not here
 
@@ -160,7 +161,7 @@ type Manager struct {
 	bucketMayJoin atomic.Bool // by the image: see facts
 
 	isr      *isrWriter
-	dirs     *dirWriter
+	writers  writers
 	fetchers struct {
 		sync.Mutex
 		byID map[fetcherID]*fetcher
@@ -197,7 +198,7 @@ func NewManager(cfg Config) *Manager {
 
 	m := &Manager{cfg: cfg, metrics: newMetrics(cfg.Registerer), opening: map[*commitlog.Dir]*opening{},
 		restoring: newSlots(), rewriting: newSlots(), dropping: map[string]chan struct{}{},
-		store: adaptStore(cfg.Store), restorer: adaptRestorer(cfg.Restorer)}
+		store: adaptStore(cfg.Store), restorer: adaptRestorer(cfg.Restorer), rebuilder: adaptRebuilder(cfg.Restorer)}
 	m.adaptISR()
 	for _, d := range cfg.Dirs {
 		m.opening[d] = &opening{slots: make(slots, openers)}
@@ -219,8 +220,7 @@ func NewManager(cfg Config) *Manager {
 	m.isr = newISRWriter(m)
 	m.running.Go(m.isr.run)
 	m.running.Go(m.isr.keepAdvancing)
-	m.dirs = &dirWriter{m: m, wake: make(chan struct{}, 1)}
-	m.running.Go(m.dirs.run)
+	m.writers = newWriters(m)
 	m.marks = newCheckpointer(m)
 	for _, d := range cfg.Dirs {
 		m.running.Go(func() { m.marks.run(d) })

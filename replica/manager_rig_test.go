@@ -13,6 +13,7 @@ import (
 	"varve/commitlog"
 	"varve/commitlog/record"
 	"varve/internal/config"
+	"varve/internal/replication/rebuilt"
 	"varve/internal/test/testwait"
 	"varve/metadata"
 )
@@ -121,6 +122,10 @@ func (s *ledger) SetRecoveredAt(_ context.Context, _ metadata.TopicPartition, _ 
 	s.recoveredAt.Store(end)
 	s.recovered.Add(1)
 	return nil
+}
+
+func (s *ledger) SetAllRecovered(ctx context.Context, self metadata.BrokerID, logs []rebuilt.Log) ([]error, error) {
+	return oneByOne{s}.SetAllRecovered(ctx, self, logs)
 }
 
 func openDir(t *testing.T, path string) *commitlog.Dir {

@@ -8,6 +8,7 @@ import (
 	"varve/commitlog"
 	"varve/internal/cluster/unwritable"
 	"varve/internal/config"
+	"varve/internal/replication/rebuilt"
 	"varve/metadata"
 )
 
@@ -59,6 +60,7 @@ type state struct {
 	handedOver bool  // leading: handOver has ended, and nothing keeps this replica from resigning
 	recorded   int32 // partition epoch in which Postgres was told the log's directory, -1: not told
 	rebuilt    int32 // leader epoch in which the log was made after an unclean election, -1: none
+	rebuiltEnd int64 // the last rebuild has found the records below in the bucket, and committed; 0: it kept the log
 	suspect    int32 // first leader epoch in which the log may have missed markers, 0 or less: none
 	deposed    bool  // another process is registered as this broker
 	refuted    bool  // following: the leader lacks some of what was committed here, and has yet to say how far it is
@@ -151,8 +153,16 @@ type (
 		epochs   []commitlog.EpochEntry
 		snapshot []byte
 
+		final  *int64 // see rebuilt.End
+		filled bool   // likewise
+
 		logStart, localStart int64
 		own                  []commitlog.EpochEntry
+	}
+	// tailEvent says that the empty log is about to get the records of tail objects, while readBucket runs.
+	tailEvent struct {
+		epoch int32
+		start rebuilt.State
 	}
 
 	// ledEvent answers lead. refused: the log has records of a later epoch than p's, the latest
@@ -168,6 +178,8 @@ type (
 	beganEvent struct {
 		at     int64
 		toLead bool
+		toFill bool
+		final  *int64
 		failed bool
 	}
 
@@ -219,11 +231,18 @@ type (
 		at       int64
 		epochs   []commitlog.EpochEntry
 		snapshot []byte
-		toLead   bool // it ends below its log start, and is to be led: it keeps its leader epochs
+		toLead   bool   // it ends below its log start, and is to be led: it keeps its leader epochs
+		toFill   bool   // a tail follows, and then a bucketEvent
+		final    *int64 // of the bucketEvent that has asked for it
 	}
 	// save has the disk remember the high watermark (machine.mark), before the log grows.
 	save struct{}
 )
+
+// began returns the answer to e.
+func (e restart) began(failed bool) beganEvent {
+	return beganEvent{at: e.at, toLead: e.toLead, toFill: e.toFill, final: e.final, failed: failed}
+}
 
 func (e lead) on(l editor) event     { return l.lead(e) }
 func (e truncate) on(l editor) event { return l.truncate(e) }
@@ -285,8 +304,9 @@ type (
 	// reportRebuilt tells Postgres that the log is made after an unclean election: rebuiltEvent.
 	// Records from lostFrom on are lost, unless the replica itself had them.
 	reportRebuilt struct {
-		epoch    int32
-		lostFrom int64
+		epoch      int32
+		lostFrom   int64
+		isComplete bool // the log is known to reach its final offset
 	}
 	// endOrphans ends the transactions whose markers the log has missed: orphansEndedEvent.
 	endOrphans struct{ epoch int32 }

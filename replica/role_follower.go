@@ -86,7 +86,9 @@ func (e beganEvent) step(m *machine, now time.Time) {
 
 	switch m.mode {
 	case modeRebuilding:
-		m.run(reportRebuilt{m.epoch, e.at})
+		if !e.toFill {
+			m.run(reportRebuilt{m.epoch, e.at, reaches(e.at, e.final)})
+		}
 	case modeBootstrapping:
 		m.mode = modeFollowing
 	}

@@ -201,12 +201,28 @@ func (e bucketEvent) step(m *machine, now time.Time) {
 	// If the bucket has lost its last segments, no offset below these is given out again.
 	end := max(e.end, p.LogStartOffset, p.CompactedOffset)
 	if !e.goesOnFrom(end, m.facts.end) {
-		m.edit(restart{at: end, epochs: e.epochs, snapshot: e.snapshot})
+		m.rebuiltEnd = end
+		m.edit(restart{at: end, epochs: e.epochs, snapshot: e.snapshot, final: e.final})
 		return
 	}
+
+	// Behind the final offset, the late object of a former leader may still cut the tail off, and the sweeper would
+	// then delete it. So these records are shipped again, and are not committed before that.
+	m.rebuiltEnd = 0
+	if e.filled {
+		m.raiseTo(*e.final)
+		m.rebuiltEnd = m.hw
+	}
 	m.edit(save{})
-	m.run(reportRebuilt{e.epoch, m.facts.end})
+	m.run(reportRebuilt{e.epoch, m.facts.end, reaches(m.facts.end, e.final)})
 }
+
+func (e tailEvent) step(m *machine, _ time.Time) {
+	m.edit(restart{at: e.start.Offset, epochs: e.start.Epochs, snapshot: e.start.Producers, toFill: true})
+}
+
+// reaches reports whether a log that ends at end has all records below a final offset, if there is one.
+func reaches(end int64, final *int64) bool { return final != nil && end >= *final }
 
 // goesOnFrom reports whether the replica can keep its log, which ends at own, because the log
 // continues what the bucket has. That ends at end.

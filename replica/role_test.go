@@ -71,7 +71,7 @@ func (x *onDisk) restart(e restart) event {
 	x.note("restart at %d", e.at)
 	x.end = e.at
 	x.durable = e.at
-	return beganEvent{at: e.at, toLead: e.toLead}
+	return e.began(false)
 }
 
 func (x *onDisk) save(save) event {

@@ -10,7 +10,7 @@ import (
 	"varve/metadata"
 )
 
-// simBucket has the slices of the partition's tail objects. Only elections make garbage, and only takeovers segments.
+// simBucket has the slices of the partition's tail objects. Only elections make garbage.
 type simBucket struct {
 	settings     config.Replication
 	configuredAt int // how many versions Postgres had when settings were set
@@ -27,13 +27,14 @@ type simBucket struct {
 }
 
 type simSlice struct {
-	epoch   int32
-	base    int64
-	log     []simRecord // the writer's, from offset 0
-	end     int64
-	stored  bool
-	sent    bool // it is not on its way any more
-	checked bool // its writer has read the fences since
+	epoch     int32
+	base      int64
+	log       []simRecord // the writer's, from offset 0
+	end       int64
+	committed int64 // the writer's high watermark
+	stored    bool
+	sent      bool // it is not on its way any more
+	checked   bool // its writer has read the fences since
 }
 
 type simPosition struct {
@@ -91,7 +92,9 @@ func (p *simProcess) cutSlice() {
 	b, s, l, opening := &p.w.bucket, &p.shipper, p.disk.log, !p.isShipping()
 	if opening {
 		*s = simShipper{began: true, epoch: p.role.epoch}
-		if at := b.reported.later(p.inherited); at.offset > 0 && at.offset <= l.end() &&
+		if p.role.rebuilt == p.role.epoch { // progress.continueRebuild
+			s.cut = p.role.rebuiltEnd
+		} else if at := b.reported.later(p.inherited); at.offset > 0 && at.offset <= l.end() &&
 			l.records[at.offset-1].epoch == at.lastEpoch {
 			s.cut = at.offset
 		}
@@ -101,7 +104,8 @@ func (p *simProcess) cutSlice() {
 	}
 	if end := max(s.cut, l.durable); opening || end > s.cut {
 		s.waiting = append(s.waiting, len(b.slices))
-		b.slices = append(b.slices, &simSlice{epoch: s.epoch, base: s.cut, end: end, log: slices.Clip(l.records)})
+		b.slices = append(b.slices, &simSlice{epoch: s.epoch, base: s.cut, end: end, committed: p.role.hw,
+			log: slices.Clip(l.records)})
 		s.cut = end
 	}
 }

@@ -148,7 +148,7 @@ func (p *simProcess) restart(e restart) event {
 		p.disk.log.append(record)
 	}
 	p.disk.log.sync()
-	return beganEvent{at: e.at, toLead: e.toLead}
+	return e.began(false)
 }
 
 func (p *simProcess) save(save) event {

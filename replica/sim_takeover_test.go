@@ -14,6 +14,7 @@ import (
 	"varve/internal/bucket/fence"
 	"varve/internal/bucket/objstore"
 	"varve/internal/replication/bucketisr"
+	"varve/internal/replication/rebuilt"
 	"varve/metadata"
 )
 
@@ -27,6 +28,8 @@ var simTakeoverActions = []simAction{
 	}, 0},
 	{"replace the leader", 25, func(w *simWorld, _ *simHost) { w.replaceLeader() }, 0},
 	{"take over", 60, func(w *simWorld, _ *simHost) { w.postgres.takeOver() }, 0},
+	{"go on with a takeover", 60, running((*simProcess).runErrand), toPostgres},
+	{"upload", 20, running((*simProcess).upload), toPostgres},
 	{"complete a fence", 30, func(w *simWorld, _ *simHost) { w.bucket.fences.complete(w) }, 0},
 	{"fail Postgres over briefly", 10, func(w *simWorld, _ *simHost) { w.forgetBucketChanges() }, 0},
 }
@@ -160,11 +163,13 @@ func (p *simProcess) chain() *fence.Chain {
 	return p.fences
 }
 
-// A simRebuild is how far a process has come with Restorer.Restored.
+// A simRebuild is how far a process has come with Restorer.Rebuild.
 type simRebuild struct {
-	epoch  int32
-	fenced bool
-	listed []simRecord // what segments and tails had; nil: it has not looked
+	epoch     int32
+	fenced    bool
+	listed    []simRecord // what segments and tails had; nil: it has not looked
+	final     int64       // as replay.CommittedEnd found it
+	isFilling bool        // the log takes the tail
 }
 
 // rebuild takes one step, so that anything can happen between the fence, the listing and the upload.
@@ -181,8 +186,14 @@ func (p *simProcess) rebuild(e readBucket) event {
 		p.w.tell("broker %d writes a fence of version %d: %t", p.id, p.image.version, r.fenced)
 		return p.again(e, e.epoch)
 	case r.listed == nil:
-		r.listed = b.contents()
+		r.listed, r.final = b.contents(), b.committedEnd()
 		p.w.tell("broker %d lists the bucket, which has %d records", p.id, len(r.listed))
+		return p.again(e, e.epoch)
+	case r.isFilling:
+		return p.fill(e)
+	case p.mayFill(e):
+		r.isFilling = true
+		p.happens(tailEvent{epoch: e.epoch, start: rebuilt.State{Offset: int64(len(b.segments))}})
 		return p.again(e, e.epoch)
 	case p.w.postgres.now().partition.LeaderEpoch != e.epoch || !p.w.postgres.settled():
 		return p.again(e, e.epoch) // no segment becomes live
@@ -198,4 +209,61 @@ func (p *simProcess) rebuild(e readBucket) event {
 	}
 	return bucketEvent{epoch: e.epoch, end: epochs.end(), epochs: epochs.epochs,
 		own: append([]commitlog.EpochEntry(nil), p.disk.log.epochs...)}
+}
+
+// mayFill is the conditions of replay and of Partition.fill. Now and then the disk lacks room.
+func (p *simProcess) mayFill(e readBucket) bool {
+	r, segments := &p.rebuilding, p.w.bucket.segments
+	isWhole := p.image.partition.BucketInSync && int64(len(r.listed)) >= r.final
+	hasTail := len(r.listed) > len(segments) && slices.Equal(r.listed[:len(segments)], segments)
+	return isWhole && hasTail && p.disk.log.end() == 0 && p.image.partition.LeaderEpoch == e.epoch &&
+		p.w.dice.IntN(8) > 0
+}
+
+// fill appends some of the tail to the log, so that the process may die with any part of it.
+func (p *simProcess) fill(e readBucket) event {
+	r, l := &p.rebuilding, p.disk.log
+	if p.image.partition.LeaderEpoch != e.epoch {
+		return nil
+	}
+
+	rest := r.listed[l.end():]
+	if len(rest) > 0 {
+		if p.w.dice.IntN(3) == 0 {
+			rest = rest[:1+p.w.dice.IntN(len(rest))]
+		}
+		for _, record := range rest {
+			l.append(record)
+		}
+		p.w.tell("broker %d writes the tail into its log, up to offset %d", p.id, l.end())
+	}
+	if l.end() < int64(len(r.listed)) {
+		return p.again(e, e.epoch)
+	}
+
+	l.sync()
+	return bucketEvent{epoch: e.epoch, end: l.end(), final: &r.final, filled: true}
+}
+
+// committedEnd is replay.CommittedEnd.
+func (b *simBucket) committedEnd() (committed int64) {
+	history := b.lastLeader().log
+	b.counting(func(s *simSlice, _ int64) {
+		end := min(s.committed, int64(len(history)))
+		for end > 0 && s.log[end-1].epoch != history[end-1].epoch {
+			end--
+		}
+		committed = max(committed, end)
+	})
+	return committed
+}
+
+// upload makes segments of what the leader has committed, unless Postgres knows of a later one.
+func (p *simProcess) upload() {
+	b, pg := &p.w.bucket, p.w.postgres
+	if p.role.leads() && pg.settled() && pg.now().partition.LeaderEpoch == p.role.epoch &&
+		p.role.hw > int64(len(b.segments)) {
+		b.segments, b.changed = slices.Clone(p.disk.log.records[:p.role.hw]), true
+		p.w.tell("broker %d uploads the records below offset %d", p.id, p.role.hw)
+	}
 }

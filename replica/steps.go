@@ -193,7 +193,7 @@ func (h *hand) restart(e restart) event {
 		p.manager.cfg.Logger.Info("a log begins anew", "topic", p.topic, "partition", p.key.Partition, "offset", e.at,
 			"log_end_before", before, "role", p.role.Load().mode)
 	}
-	return beganEvent{at: e.at, toLead: e.toLead, failed: h.err != nil}
+	return e.began(h.err != nil)
 }
 
 func (h *hand) save(save) event {

@@ -3,6 +3,7 @@ package replica
 import (
 	"context"
 
+	"varve/internal/replication/rebuilt"
 	"varve/metadata"
 )
 
@@ -13,10 +14,15 @@ type completeStore interface {
 	YieldStore
 	RenewStore
 	OriginStore
-	GroupStore
+	recoveredStore
 	takeoverStore
 	lossStore
 	rebuildStore
+}
+
+// recoveredStore is a GroupStore that ends many rebuilds at once. internal/store/cluster documents the method.
+type recoveredStore interface {
+	SetAllRecovered(ctx context.Context, self metadata.BrokerID, logs []rebuilt.Log) ([]error, error)
 }
 
 // takeoverStore is a Store that knows final offsets. internal/store/cluster documents the methods.
@@ -47,4 +53,9 @@ type TieredRestorer interface {
 	TxnRestorer
 	tieredHistory
 	removedUploader
+}
+
+// rebuilder is a Restorer that can put a tail into the local log. Implemented by tiering, which documents the method.
+type rebuilder interface {
+	Rebuild(ctx context.Context, tp metadata.TopicPartition, fill rebuilt.FillFunc) (rebuilt.End, error)
 }

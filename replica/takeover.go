@@ -9,6 +9,10 @@ import (
 // isComplete reports whether a rebuilt log has every acknowledged record. ok is false if it gives up
 // (Manager.retry).
 func (r *errands) isComplete(e reportRebuilt) (complete, ok bool) {
+	if e.isComplete {
+		return true, true
+	}
+
 	ok = r.m.retry(r.p, e.epoch, "comparing the log with the final offset", func() (err error) {
 		complete, err = r.m.store.ReachesFinalOffset(r.m.ctx, r.p.key, r.m.cfg.Self, e.epoch, e.lostFrom)
 		return err

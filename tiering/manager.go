@@ -6,6 +6,7 @@ import (
 
 	"varve/commitlog"
 	"varve/internal/base/jobs"
+	"varve/internal/replication/rebuilt"
 	"varve/metadata"
 	"varve/replica"
 	"varve/tiering/internal/compact"
@@ -135,6 +136,12 @@ func (m *Manager) Sweep(ctx context.Context) error { return m.sweeper.Sweep(ctx)
 func (m *Manager) Restored(ctx context.Context, tp metadata.TopicPartition) (int64, []commitlog.EpochEntry, []byte,
 	error) {
 	return m.restorer.Restored(ctx, tp)
+}
+
+// Rebuild is Restored for a replica whose log can take the records that only tail objects have. It may call fill once,
+// before it returns. If that succeeds, no segments are made of them.
+func (m *Manager) Rebuild(ctx context.Context, tp metadata.TopicPartition, fill rebuilt.FillFunc) (rebuilt.End, error) {
+	return m.restorer.Rebuild(ctx, tp, fill)
 }
 
 // StateAt implements replica.Restorer.

@@ -19,6 +19,7 @@ const (
 
 // limitTail uploads segments early, so that a takeover has no more to read than Config.TailLimits allow. That
 // costs requests, so it is only for partitions with one replica. The others need a takeover only if all their disks go.
+// What a takeover has read goes first, whatever the limits.
 func (m *Manager) limitTail(ctx context.Context) error {
 	if m.state.Config.TailLimits == nil || m.state.Ownership.Evicted() {
 		return nil
@@ -28,7 +29,7 @@ func (m *Manager) limitTail(ctx context.Context) error {
 	backlogs := slices.DeleteFunc(m.shipper.Backlogs(), func(b ship.Backlog) bool { return !m.isAlone(b.Key()) })
 
 	round := m.state.Uploads.Round()
-	for _, b := range ship.Excess(backlogs, maxBytes, maxObjects) {
+	for _, b := range slices.Concat(m.shipper.Inherited(), ship.Excess(backlogs, maxBytes, maxObjects)) {
 		epoch := b.LeaderEpoch()
 		round.Go(ctx, m.state.LeaderSlots, b.Key(), epoch, func() error {
 			err := m.uploadBacklog(ctx, b)

@@ -192,6 +192,20 @@ var bucketMistakes = []mistake{
 	{"a takeover takes the bucket out of the ISR", []edit{{"internal/replication/bucketisr/bucketisr.go",
 		`BucketInSync: p.BucketInSync}`,
 		`BucketInSync: false}`}}},
+	{"a takeover commits the tail behind the final offset", []edit{{"replica/role_image.go",
+		`m.raiseTo(*e.final)`,
+		`m.raiseTo(e.end)`}}},
+	{"a takeover inherits a position behind the final offset", []edit{{"replica/role_image.go",
+		`m.rebuiltEnd = m.hw`,
+		`m.rebuiltEnd = e.end`}}},
+	{"a takeover that keeps its log inherits a position", []edit{{"replica/role_image.go",
+		`m.rebuiltEnd = 0`,
+		`m.rebuiltEnd = m.facts.end`}}},
+	{"a takeover leads before its log has the tail", []edit{{"replica/role_follower.go",
+		`if !e.toFill {`,
+		`if e.toFill {
+			rebuiltEvent{m.epoch}.step(m, now)
+		} else {`}}},
 	{"fence: a leader that has read of its successor counts its object", []edit{{
 		"internal/replication/bucketpath/gate.go",
 		`p != nil && p.LeaderEpoch == leaderEpoch`,

@@ -75,8 +75,8 @@ var generalMistakes = []testedMistake{
 	{"replica", "TestALeaderResignsBeforeItRebuilds", mistake{
 		"a rebuilt log is led before Postgres knows of it",
 		[]edit{{"replica/role_follower.go",
-			`m.run(reportRebuilt{m.epoch, e.at})`,
-			`m.run(reportRebuilt{m.epoch, e.at}); rebuiltEvent{m.epoch}.step(m, now)`}}}},
+			`m.run(reportRebuilt{m.epoch, e.at, reaches(e.at, e.final)})`,
+			`m.run(reportRebuilt{m.epoch, e.at, reaches(e.at, e.final)}); rebuiltEvent{m.epoch}.step(m, now)`}}}},
 
 	// The shell around a replica's machine, of which the simulation has a copy of its own.
 	{"fetch", "TestErrorsOfOnePartition", mistake{

@@ -23,6 +23,7 @@ import (
 	"varve/coordinator/txn"
 	"varve/fetch"
 	"varve/internal/admin/liveness"
+	"varve/internal/base/batcher"
 	"varve/internal/base/logging"
 	"varve/internal/base/memory"
 	"varve/internal/broker/disks"
@@ -118,6 +119,8 @@ type broker struct {
 	balancer     *balancer.Balancer
 	offsetsFeed  *offsetsfeed.Feed
 	tables       tables
+
+	producerLookups *batcher.Queue[[]int64, []metadata.Transaction]
 
 	commitSearches singleflight.Group         // by producer
 	healthProbes   singleflight.Group         // by what is probed

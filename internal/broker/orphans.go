@@ -3,6 +3,7 @@ package broker
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"varve/coordinator/txn"
@@ -17,7 +18,7 @@ func (b *broker) endOrphans(ctx context.Context, open []metadata.CutTransaction,
 		producers[i] = open[i].Producer.ID
 	}
 	now, _ := b.clock.Now() // the rows' times are by the same clock, right or wrong
-	rows, err := b.store.TransactionsOf(ctx, producers)
+	rows, err := b.producerLookups.Do(ctx, producers)
 	if err != nil {
 		return err
 	}
@@ -30,6 +31,12 @@ func (b *broker) endOrphans(ctx context.Context, open []metadata.CutTransaction,
 		}
 	}
 	return nil
+}
+
+// lookUpProducers gives each request the rows of all. In a takeover, many partitions ask for the same producers.
+func (b *broker) lookUpProducers(ctx context.Context, requests [][]int64) ([][]metadata.Transaction, error) {
+	rows, err := b.store.TransactionsOf(ctx, slices.Concat(requests...))
+	return slices.Repeat([][]metadata.Transaction{rows}, len(requests)), err
 }
 
 const (

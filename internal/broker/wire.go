@@ -12,6 +12,7 @@ import (
 	"varve/coordinator/txn"
 	"varve/fetch"
 	"varve/ingest"
+	"varve/internal/base/batcher"
 	"varve/internal/base/jobs"
 	"varve/internal/base/logging"
 	"varve/internal/base/memory"
@@ -73,6 +74,7 @@ func (b *broker) wire(ctx context.Context, node *membership.Node) error {
 	b.wireRegistry()
 	b.wireDeadLetters(self)
 
+	b.producerLookups = batcher.NewQueue(context.WithoutCancel(ctx), b.lookUpProducers)
 	partitions := replica.Config{
 		Self:       self,
 		Dirs:       b.dirs,

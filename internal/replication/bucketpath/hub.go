@@ -33,4 +33,7 @@ type Replica interface {
 	Inherited() (offset int64, leaderEpoch int32)
 	// RebuiltIn returns the leader epoch in which this process has last rebuilt the log, or -1.
 	RebuiltIn() int32
+	// RebuiltEnd returns up to where that rebuild has found committed records in the bucket. It is 0 if the rebuild has
+	// kept the local log, of which the bucket may lack any part.
+	RebuiltEnd() int64
 }

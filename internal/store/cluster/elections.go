@@ -3,7 +3,6 @@ package cluster
 import (
 	"context"
 	"errors"
-	"math"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -11,9 +10,7 @@ import (
 	"varve/internal/protocol/kafkaerr"
 	"varve/internal/store/db"
 	"varve/internal/store/deletions"
-	"varve/internal/store/groups"
 	"varve/internal/store/image"
-	"varve/internal/store/losses"
 	"varve/metadata"
 )
 
@@ -136,72 +133,6 @@ func LedByOther(tp metadata.TopicPartition, leader metadata.BrokerID, epoch int3
 	leaderEpoch int32) error {
 	return kafkaerr.New(kerr.FencedLeaderEpoch, "%s is led by broker %d in epoch %d, not by %d in %d", tp, leader,
 		epoch, self, leaderEpoch)
-}
-
-// SetRecovered ends the rebuilding after an unclean election, see metadata.Rebuilt. It fails with
-// FENCED_LEADER_EPOCH or UNKNOWN_TOPIC_OR_PARTITION.
-func (s *Store) SetRecovered(ctx context.Context, tp metadata.TopicPartition, self metadata.BrokerID,
-	leaderEpoch int32) error {
-	return s.SetRecoveredAt(ctx, tp, self, leaderEpoch, math.MaxInt64)
-}
-
-// SetRecoveredAt is SetRecovered for a log that goes on from offset end. Groups that had read more go
-// on from there, too. Otherwise they would skip the new records that get these offsets. The possible loss
-// is stored in the same transaction, unless RecordRebuildLoss has stored it.
-func (s *Store) SetRecoveredAt(ctx context.Context, tp metadata.TopicPartition, self metadata.BrokerID,
-	leaderEpoch int32, end int64) error {
-	var back []groups.SetBack
-	err := s.db.Change(ctx, db.BrokerOp("set recovered"), func(ctx context.Context, tx pgx.Tx) (bool, error) {
-		brokers, err := image.ReadBrokers(ctx, tx, `FOR SHARE`)
-		if err != nil {
-			return false, err
-		}
-		if err := LockLed(ctx, tx, tp, self, leaderEpoch, `FOR UPDATE`); err != nil {
-			return false, err
-		}
-
-		locked, err := image.LockSome(ctx, tx, []metadata.TopicPartition{tp})
-		if err != nil {
-			return false, err
-		}
-		minISR, err := minISR(ctx, s.db, tx, locked)
-		if err != nil {
-			return false, err
-		}
-
-		// After an attempt whose response was lost, the log may have grown.
-		back = nil
-		if locked[0].Recovery == metadata.Recovering {
-			if back, err = recordLoss(ctx, tx, locked[0], end); err != nil {
-				return false, err
-			}
-		}
-		return true, image.SavePartitions(ctx, tx, []*metadata.Partition{metadata.Rebuilt(locked[0], brokers,
-			minISR(tp.TopicID))})
-	})
-	if err != nil {
-		return err
-	}
-	for _, b := range back {
-		s.db.Logger.Warn("a group had read records that are lost, and goes on from the end of the log",
-			"group", b.Group, "topic", b.Topic, "partition", b.Partition, "first_offset", b.To, "end_offset", b.From)
-	}
-	return nil
-}
-
-// recordLoss stores what a rebuilt log that ends at end lacks, unless it reaches the final offset, and sets groups
-// back.
-func recordLoss(ctx context.Context, tx pgx.Tx, p *metadata.Partition, end int64) ([]groups.SetBack, error) {
-	final, _, err := finalOffset(ctx, tx, p.TopicPartition)
-	if err != nil || end == math.MaxInt64 || final != nil && end >= *final {
-		return nil, err
-	}
-	back, err := groups.Rewind(ctx, tx, `SELECT $1::uuid, $2::int, $3::bigint`, p.TopicID, p.TopicPartition.Partition,
-		end)
-	if err != nil {
-		return nil, err
-	}
-	return back, losses.RecordRebuild(ctx, tx, p, end, final)
 }
 
 // RaiseLeaderEpoch begins a leader epoch above known with the same leader. The leader's log has

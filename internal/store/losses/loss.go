@@ -21,6 +21,9 @@ const (
 	DamagedObject   Cause = "damaged object"        // or a missing one, which no replica can upload again
 	SourceRetention Cause = "deleted at the source" // of a mirror, before they were copied
 
+	// ReadBeyondEnd says that a group had committed an offset behind the end of a log that was taken over.
+	ReadBeyondEnd Cause = "group beyond the end"
+
 	SourceCompaction Cause = "compacted at the source"     // of a mirror, before they were copied
 	SourceDeleted    Cause = "topic deleted at the source" // of a mirror, before it had all records
 	MirrorFailover   Cause = "failover of a mirror"        // the source had them when it was last seen

@@ -9,6 +9,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"varve/internal/base/spill"
+	"varve/internal/replication/rebuilt"
 	"varve/metadata"
 	"varve/tiering/internal/manifest"
 	"varve/tiering/internal/replay"
@@ -19,7 +20,7 @@ import (
 // fewObjects is up to how many tail objects a partition does not wait for those that need more. Both may read the same.
 const fewObjects = 32
 
-// A pass replays the tails of some partitions from one listing, and releases each as soon as it has its segments.
+// A pass replays the tails of some partitions from one listing, and releases each as soon as it has its records.
 type pass struct {
 	*tailReplayer
 	image *metadata.Image
@@ -44,6 +45,9 @@ type member struct {
 func (p *pass) run(ctx context.Context) error {
 	if len(p.due) == 0 {
 		return nil
+	}
+	if err := p.readSegmentEnds(ctx); err != nil {
+		return err
 	}
 	if err := p.list(ctx); err != nil {
 		return err
@@ -115,14 +119,16 @@ func (p *pass) locate(ctx context.Context, m *member) (err error) {
 	if p.survey.Count(tp, 0) == 0 {
 		return nil
 	}
-	if m.live, err = p.Catalog.LoadLast(ctx, tp); err != nil {
+	if m.segments != nil {
+		m.live = m.segments.rows()
+	} else if m.live, err = p.Catalog.LoadLast(ctx, tp); err != nil {
 		return err
 	}
 
 	tiered, logStart := manifest.TieredEnd(m.live), p.image.Partition(tp).LogStartOffset
 	m.start = max(tiered, logStart)
 	if tiered < logStart && p.Config.Undelete() > 0 { // only the tail may have removed records
-		uploaded, err := p.Store.UploadedEnd(ctx, tp)
+		uploaded, err := p.uploadedEnd(ctx, m)
 		if err != nil {
 			return err
 		}
@@ -130,6 +136,13 @@ func (p *pass) locate(ctx context.Context, m *member) (err error) {
 	}
 	m.objects = p.survey.Count(tp, m.start)
 	return nil
+}
+
+func (p *pass) uploadedEnd(ctx context.Context, m *member) (int64, error) {
+	if m.segments != nil {
+		return m.segments.Uploaded, nil
+	}
+	return p.Store.UploadedEnd(ctx, m.TopicPartition)
 }
 
 // batches divides partitions into those that need no object, a few, and many.
@@ -190,7 +203,13 @@ func (p *pass) replayBatch(ctx context.Context, batch []*member) error {
 	}
 	defer room.Release()
 
-	err = index.Replay(ctx, room.targets, replay.Leading(room.dir, room.Reservation, p.publish, p.release))
+	options := replay.Leading(room.dir, room.Reservation, p.publish, p.release)
+	if room.hasLogs {
+		options = replay.Filling(options, func(t *replay.Target, tail rebuilt.Tail) error {
+			return p.offer(ctx, t, tail)
+		})
+	}
+	err = index.Replay(ctx, room.targets, options)
 	for _, key := range index.Damaged() {
 		p.Log.Warn("a tail object is damaged", "key", key, "hint", "partitions are rebuilt without its records")
 	}
@@ -208,29 +227,48 @@ func (p *pass) targets(ctx context.Context, batch []*member, index *replay.Index
 	}
 
 	for _, m := range batch {
-		tp := m.TopicPartition
-		live := func(context.Context, metadata.TopicPartition) ([]metadata.RemoteSegment, error) { return m.live, nil }
-		t, err := index.NewTarget(ctx, p.image, p.image.Partition(tp), p.rank, live)
+		if final, ok := finals[m.TopicPartition]; ok {
+			m.final = &final
+		}
+		t, err := p.target(ctx, m, index)
 		if t == nil {
 			m.finish(err)
 			continue
-		}
-
-		t.Local = p.localLog(tp)
-		if final, ok := finals[tp]; ok {
-			t.FinalOffset = &final
 		}
 		targets = append(targets, t)
 	}
 	return targets, nil
 }
 
+// target returns nil if m has no tail.
+func (p *pass) target(ctx context.Context, m *member, index *replay.Index) (*replay.Target, error) {
+	tp := m.TopicPartition
+	last := func(ctx context.Context, tp metadata.TopicPartition) ([]metadata.RemoteSegment, error) {
+		if m.segments != nil && m.knownState() == nil {
+			return p.Catalog.LoadLast(ctx, tp)
+		}
+		return m.live, nil
+	}
+	t, err := index.NewTarget(ctx, p.image, p.image.Partition(tp), p.rank, last)
+	if t == nil {
+		return nil, err
+	}
+
+	t.Local = p.localLog(tp)
+	t.FinalOffset = m.final
+	t.Base = m.knownState()
+	if t.Base != nil {
+		t.LoadLive = func(ctx context.Context) ([]metadata.RemoteSegment, error) { return p.Catalog.LoadLast(ctx, tp) }
+	}
+	return t, nil
+}
+
 // localLog returns nil unless a disk here has records of tp.
-func (p *pass) localLog(tp metadata.TopicPartition) *replay.LocalLog {
-	if p.Config.Partitions == nil {
+func (r *tailReplayer) localLog(tp metadata.TopicPartition) *replay.LocalLog {
+	if r.Config.Partitions == nil {
 		return nil
 	}
-	local, err := p.Config.Partitions.Partition(tp)
+	local, err := r.Config.Partitions.Partition(tp)
 	if err != nil || local.Log().Size() == 0 {
 		return nil
 	}
@@ -253,7 +291,15 @@ func (p *pass) release(t *replay.Target) {
 	if t.Err == nil {
 		p.logResult(t)
 	}
-	p.due[t.TopicPartition].finish(t.Err)
+
+	a := p.due[t.TopicPartition]
+	if t.Filled {
+		a.filled = &rebuilt.End{State: rebuilt.State{Offset: t.End}, Final: t.FinalOffset, Filled: true}
+	}
+	if len(t.Segments) > 0 {
+		a.segments = nil
+	}
+	a.finish(t.Err)
 }
 
 func (r *tailReplayer) logResult(t *replay.Target) {

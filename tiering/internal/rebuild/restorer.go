@@ -8,12 +8,13 @@ import (
 
 	"varve/commitlog"
 	"varve/internal/protocol/kafkaerr"
+	"varve/internal/replication/rebuilt"
 	"varve/metadata"
 	"varve/tiering/internal/manifest"
 	"varve/tiering/internal/tier"
 )
 
-// rebuildsAtOnce is for how many partitions Restored works at a time. A broker that has lost
+// rebuildsAtOnce is for how many partitions behindSegments works at a time. A broker that has lost
 // its disk asks for thousands at once, which would wait longer for Postgres than a query may.
 const rebuildsAtOnce = 32
 
@@ -46,41 +47,72 @@ func (r *Restorer) RestoredTxnEnds(ctx context.Context, tp metadata.TopicPartiti
 	return state.TxnEnds, err
 }
 
-// Restored implements replica.Restorer: where the live segments of tp end, and the leader epochs
-// and producer state there, by manifest.EndReader. A state that cannot be had is an error:
-// starting lower would give out offsets again that the bucket holds. Before the log may go,
-// Restored uploads what it has of passed gaps (SavePassed). The tail objects of tp become segments first.
+// Restored implements replica.Restorer. It is Rebuild for a caller that takes no tail.
 func (r *Restorer) Restored(ctx context.Context, tp metadata.TopicPartition) (int64, []commitlog.EpochEntry, []byte,
 	error) {
-	if err := r.tails.replay(ctx, tp); err != nil {
-		return 0, nil, nil, err
+	end, err := r.Rebuild(ctx, tp, decline)
+	return end.Offset, end.Epochs, end.Producers, err
+}
+
+// Rebuild returns where the bucket's records of tp end. Its tail goes to fill, or else becomes segments.
+func (r *Restorer) Rebuild(ctx context.Context, tp metadata.TopicPartition, fill rebuilt.FillFunc) (end rebuilt.End,
+	_ error) {
+	a, err := r.tails.replay(ctx, tp, fill)
+	if err != nil {
+		return end, err
 	}
+
+	if a != nil {
+		if a.filled != nil {
+			return *a.filled, nil
+		}
+		end.Final = a.final
+
+		// A log with records may have some to save, which takes more of the segments.
+		if state := a.knownState(); state != nil && r.tails.localLog(tp) == nil {
+			r.tails.leftOut.Delete(tp)
+			end.State = stateOf(*state)
+			return end, nil
+		}
+	}
+
+	end.State, err = r.behindSegments(ctx, tp)
+	return end, err
+}
+
+func stateOf(s manifest.EndState) rebuilt.State {
+	return rebuilt.State{Offset: s.Offset, Epochs: s.Epochs, Producers: s.OwnProducers()}
+}
+
+// behindSegments returns the state where the live segments of tp end, by manifest.EndReader. A state that cannot be had
+// is an error: starting lower would give out offsets again that the bucket holds. Before the log may go, it uploads
+// what that has of passed gaps (SavePassed).
+func (r *Restorer) behindSegments(ctx context.Context, tp metadata.TopicPartition) (none rebuilt.State, _ error) {
 	select {
 	case r.rebuilds <- struct{}{}:
 		defer func() { <-r.rebuilds }()
 	case <-ctx.Done():
-		return 0, nil, nil, ctx.Err()
+		return none, ctx.Err()
 	}
 
 	rows, err := r.Catalog.LoadLast(ctx, tp)
 	if err != nil || len(rows) == 0 {
-		return 0, nil, nil, err
+		return none, err
 	}
 
 	last := &rows[len(rows)-1]
 	state, err := r.Ends().Read(ctx, rows)
 	if err != nil {
-		return 0, nil, nil, fmt.Errorf("the newest segment of %s, [%d, %d): %w", tp, last.BaseOffset, last.EndOffset,
-			err)
+		return none, fmt.Errorf("the newest segment of %s, [%d, %d): %w", tp, last.BaseOffset, last.EndOffset, err)
 	}
 
 	if err := r.tails.checkLeftOut(ctx, tp, rows); err != nil {
-		return 0, nil, nil, err
+		return none, err
 	}
 	if err := r.savePassed(ctx, tp, rows, state.Epochs); err != nil {
-		return 0, nil, nil, err
+		return none, err
 	}
-	return state.Offset, state.Epochs, state.OwnProducers(), nil
+	return stateOf(state), nil
 }
 
 // StateAt implements replica.Restorer. It finds the live segment that has the record before offset,

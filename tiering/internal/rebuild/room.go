@@ -13,6 +13,7 @@ type room struct {
 	*reserve.Reservation
 	dir     string
 	targets []*replay.Target // the smallest first
+	hasLogs bool             // it is for their local logs, too
 }
 
 // takeRoom reserves room for at least one target. It leaves half of the disk to other batches, and to the partitions
@@ -25,8 +26,15 @@ func (r *tailReplayer) takeRoom(targets []*replay.Target, bytes map[*replay.Targ
 	for _, t := range targets {
 		request.Bytes += bytes[t]
 	}
+
+	// Logs keep their space until the next uploads, and the scratch file only for now. So where room is scarce, the
+	// tails become segments.
+	hasLogs := request.Bytes <= available/4
+	if hasLogs {
+		request.Bytes *= 2
+	}
 	space, err := r.Disk.Reserve(request)
-	return room{space, dir, targets}, err
+	return room{space, dir, targets, hasLogs}, err
 }
 
 // fit returns the smallest targets that need no more than limit bytes together, but at least one.

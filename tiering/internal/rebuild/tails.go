@@ -5,7 +5,9 @@ import (
 	"errors"
 	"maps"
 	"sync"
+	"sync/atomic"
 
+	"varve/internal/replication/rebuilt"
 	"varve/metadata"
 	"varve/tiering/internal/manifest"
 	"varve/tiering/internal/tier"
@@ -14,11 +16,12 @@ import (
 // passesAtOnce lets partitions that are elected during a long pass have their own.
 const passesAtOnce = 3
 
-// A tailReplayer makes segments of the tails of partitions that this broker rebuilds. The first one that asks begins a
-// pass for all, which share the objects. It is safe for concurrent use.
+// A tailReplayer brings back the tails of partitions that this broker rebuilds, into their logs or as segments. The
+// first one that asks begins a pass for all, which share the objects. It is safe for concurrent use.
 type tailReplayer struct {
 	*tier.State
-	passes chan struct{} // one for each that runs
+	passes     chan struct{} // one for each that runs
+	stateReads chan struct{} // likewise
 
 	mu struct {
 		sync.Mutex
@@ -35,9 +38,17 @@ type attempt struct {
 	metadata.TopicPartition
 	epoch int32
 
-	once sync.Once
-	done chan struct{}
-	err  error // set before done is closed
+	offers chan offer
+	once   sync.Once
+	done   chan struct{}
+
+	// These are set before done is closed.
+	err      error
+	final    *int64       // the final offset; nil: there is none
+	segments *segmentEnd  // nil: it is not known, or the pass has added segments
+	filled   *rebuilt.End // nil unless the log has taken the tail
+
+	isUsed atomic.Bool // a caller has got these, which may be out of date for the next
 }
 
 // finish releases the partition. Only the first call counts.
@@ -58,7 +69,8 @@ func (a *attempt) hasFailed() bool {
 }
 
 func newTailReplayer(s *tier.State) *tailReplayer {
-	r := &tailReplayer{State: s, passes: make(chan struct{}, passesAtOnce)}
+	r := &tailReplayer{State: s, passes: make(chan struct{}, passesAtOnce),
+		stateReads: make(chan struct{}, stateReads)}
 	r.mu.attempts = map[metadata.TopicPartition]*attempt{}
 	return r
 }
@@ -68,26 +80,41 @@ var (
 	errPostponed     = errors.New("other partitions have taken the room on the disk")
 )
 
-// replay returns when the live segments of tp have all of its tail that can be used. A pass that it begins goes on for
-// other partitions, until ctx ends.
-func (r *tailReplayer) replay(ctx context.Context, tp metadata.TopicPartition) error {
+// replay returns when the live segments of tp, or fill, have all of its tail that can be used. The result is nil if it
+// has nothing to tell. A pass that it begins goes on for other partitions, until ctx ends.
+func (r *tailReplayer) replay(ctx context.Context, tp metadata.TopicPartition, fill rebuilt.FillFunc) (*attempt,
+	error) {
 	if r.Config.Incarnations == nil || r.Config.Bucket == nil || isNew(r.Config.Image(), tp) {
-		return nil
+		return nil, nil
 	}
 
 	for {
 		a := r.request(ctx, tp)
 		if a == nil {
-			return errNotRecovering
+			return nil, errNotRecovering
 		}
-		select {
-		case <-a.done:
-		case <-ctx.Done():
-			return ctx.Err()
+
+		err := a.await(ctx, fill)
+		switch {
+		case errors.Is(err, errPostponed):
+		case err != nil:
+			return nil, err
+		case !a.isUsed.Swap(true):
+			return a, nil
+		case a.filled != nil: // the log that has taken the tail may be gone
+			r.forget(a)
+		default:
+			return nil, nil
 		}
-		if !errors.Is(a.err, errPostponed) {
-			return a.err
-		}
+	}
+}
+
+// forget has the next request for the partition of a read the tail again.
+func (r *tailReplayer) forget(a *attempt) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.mu.attempts[a.TopicPartition] == a {
+		delete(r.mu.attempts, a.TopicPartition)
 	}
 }
 
@@ -112,7 +139,8 @@ func (r *tailReplayer) enqueue(p *metadata.Partition) (added bool) {
 		return false
 	}
 
-	a := &attempt{TopicPartition: p.TopicPartition, epoch: p.LeaderEpoch, done: make(chan struct{})}
+	a := &attempt{TopicPartition: p.TopicPartition, epoch: p.LeaderEpoch, offers: make(chan offer),
+		done: make(chan struct{})}
 	r.mu.attempts[p.TopicPartition] = a
 	r.mu.queued = append(r.mu.queued, a)
 	return true

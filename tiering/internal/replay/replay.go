@@ -14,6 +14,7 @@ import (
 	"varve/internal/base/reserve"
 	"varve/internal/bucket/objstore"
 	"varve/internal/config/feature"
+	"varve/internal/replication/rebuilt"
 	"varve/metadata"
 	"varve/tiering/internal/manifest"
 	"varve/tiering/internal/segment"
@@ -45,6 +46,12 @@ type Target struct {
 	// FinalOffset says that the bucket got all acknowledged records, and how far they reach at least; nil: unknown.
 	// If the tail reaches that offset, it lacks no marker, and its open transactions go on.
 	FinalOffset *int64
+	// Base is the state behind Live with all open transactions, if the caller has read that.
+	Base *manifest.EndState
+	// LoadLive is set if Live has only the last segment. It returns as many as Live has otherwise.
+	LoadLive func(context.Context) ([]metadata.RemoteSegment, error)
+	// Filled is set by Replay if the records have gone into the local log, and not into segments.
+	Filled bool
 	// StateErr is set by Replay if the tail is left out because objects of the last segments are lost.
 	StateErr error
 }
@@ -131,6 +138,7 @@ type Options struct {
 
 	// These are a leader's.
 	done  func(*Target)
+	fill  func(*Target, rebuilt.Tail) error
 	space *reserve.Reservation // for the scratch file
 }
 
@@ -139,6 +147,13 @@ type Options struct {
 func Leading(dir string, space *reserve.Reservation, publish func(context.Context, *Target, *segment.Built) error,
 	done func(*Target)) Options {
 	return Options{Dir: dir, Publish: publish, done: done, space: space}
+}
+
+// Filling returns o for a leader whose local logs can take tails. fill is a rebuilt.FillFunc for each target, and is
+// called concurrently.
+func Filling(o Options, fill func(*Target, rebuilt.Tail) error) Options {
+	o.fill = fill
+	return o
 }
 
 // A partition is a Target at work.
@@ -154,7 +169,8 @@ type partition struct {
 
 	removedFrom int64 // the records from here to LogStart are wanted, if the tail has them
 
-	transactional bool // the extents may have such batches
+	transactional         bool // the extents may have such batches
+	hasEarlierIncarnation bool // some extents are from its objects
 }
 
 func (p *partition) tieredEnd() int64 { return manifest.TieredEnd(p.Live) }
@@ -187,7 +203,12 @@ func (x *Index) Replay(ctx context.Context, targets []*Target, o Options) error 
 	failures := o.newFailures()
 	return each(ctx, x.cfg, "making segments of tails", cmp.Or(o.publishers, publishers), all,
 		func(ctx context.Context, p *partition) error {
-			p.Err = p.publish(ctx, scratch, o)
+			if o.fill != nil && p.mayFill() {
+				p.fill(scratch, o.fill)
+			}
+			if !p.Filled {
+				p.Err = p.publish(ctx, scratch, o)
+			}
 			if o.done != nil {
 				o.done(p.Target)
 			}
@@ -249,6 +270,10 @@ func (x *Index) stateBehind(ctx context.Context, rows []metadata.RemoteSegment) 
 // readBase reads the producers and leader epochs behind the segments of p.
 func (x *Index) readBase(ctx context.Context, p *partition) error {
 	err := retry(ctx, func() (err error) {
+		if p.Base != nil {
+			p.base = *p.Base
+			return nil
+		}
 		p.base, err = x.stateBehind(ctx, p.Live)
 		return err
 	})

@@ -1,6 +1,7 @@
 package replay
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"math"
@@ -13,6 +14,8 @@ import (
 	"varve/internal/base/reserve"
 	"varve/internal/base/vfs"
 )
+
+var errBrokenSpool = errors.New("the scratch file ends within a batch")
 
 // A spool is the scratch file. It has no name, so no records stay on the disk when the process ends.
 // Writes and reads may be concurrent.
@@ -76,6 +79,7 @@ func (p *partition) locate(s *spool) error {
 	}
 	for _, piece := range p.pieces {
 		p.transactional = p.transactional || piece.transactional
+		p.hasEarlierIncarnation = p.hasEarlierIncarnation || piece.leader.Rank != p.Rank
 		e := extent{piece.base, piece.end, piece.spooledAt, piece.bytes}
 		if piece.from > e.base || piece.to < e.end {
 			var err error

@@ -166,18 +166,25 @@ func (x *Index) decideTransactions(ctx context.Context, all []*partition, scratc
 // searchSegments reads the last segments of p if they may have a wanted marker: it was uploaded at the
 // last moment, or an interrupted replay has published it.
 func (x *Index) searchSegments(ctx context.Context, p *partition, search *commitSearch) (err error) {
-	snapshot := p.base.Producers
-	for i := len(p.Live) - 1; i >= 0 && search.isPast(snapshot); i-- {
+	snapshot, live := p.base.Producers, p.Live
+	if p.LoadLive != nil && search.isPast(snapshot) {
+		live, err = p.LoadLive(ctx)
+		if err != nil {
+			return err
+		}
+	}
+
+	for i := len(live) - 1; i >= 0 && search.isPast(snapshot); i-- {
 		snapshot = nil
-		if i > 0 && p.Live[i-1].EndOffset == p.Live[i].BaseOffset {
-			before, err := x.ends().Read(ctx, p.Live[:i])
+		if i > 0 && live[i-1].EndOffset == live[i].BaseOffset {
+			before, err := x.ends().Read(ctx, live[:i])
 			if err != nil {
 				return err
 			}
 			snapshot = before.Producers
 		}
 		open, _ := openIn(snapshot) // a broken one names none
-		if err := segment.EachBatch(ctx, x.cfg.Bucket, &p.Live[i], open.follow(search.note)); err != nil {
+		if err := segment.EachBatch(ctx, x.cfg.Bucket, &live[i], open.follow(search.note)); err != nil {
 			return err
 		}
 	}

@@ -8,7 +8,7 @@ import (
 )
 
 // A Backlog is what only tail objects have of a led partition that replicates through the bucket. A takeover has to
-// make segments of it.
+// read it.
 type Backlog struct {
 	*replica.Partition
 	From  int64 // where its segments end
@@ -28,6 +28,30 @@ func (s *Shipper) Backlogs() (all []Backlog) {
 	}
 	slices.SortFunc(all, func(a, b Backlog) int { return cmp.Compare(b.Bytes, a.Bytes) })
 	return all
+}
+
+// Inherited returns the backlogs with records that a takeover has put into the log, on any path. They have no age in
+// this broker's streams, so each further takeover would have to read one more stream.
+func (s *Shipper) Inherited() (all []Backlog) {
+	for _, p := range s.ledNow() {
+		from := s.coveredEnd(p)
+		if from < p.Partition.BucketPath().RebuiltEnd() {
+			all = append(all, Backlog{Partition: p.Partition, From: from})
+		}
+	}
+	return all
+}
+
+// ledNow returns those partitions of the last observe that are still led.
+func (t *tracker) ledNow() (led []*progress) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, p := range t.mu.led {
+		if p.isCurrent() {
+			led = append(led, p)
+		}
+	}
+	return led
 }
 
 // Excess returns those of Backlogs that have to become segments, for the others to stay within the limits. A limit of 0

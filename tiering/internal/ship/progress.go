@@ -114,6 +114,21 @@ func (p *progress) continueAt(earlier inherited) bool {
 	return true
 }
 
+// continueRebuild begins behind the records that this epoch's rebuild has read from the bucket. The sweeper keeps their
+// slices until segments cover them, whoever has shipped them.
+func (p *progress) continueRebuild() {
+	r := p.Partition.BucketPath()
+	if r.RebuiltIn() != p.epoch {
+		return
+	}
+
+	end := r.RebuiltEnd()
+	p.skipTo(end)
+	if end > 0 || p.Log().Size() == 0 {
+		p.setLocated()
+	}
+}
+
 func (p *progress) isLocated() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -122,6 +122,7 @@ func (t *tracker) observe() []*progress {
 				p.mark(mark{max(start, 0), t.mu.observed})
 			}
 			t.continuePredecessor(p, now)
+			p.continueRebuild()
 		}
 
 		covered := l.LocalStart()

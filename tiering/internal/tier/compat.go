@@ -10,6 +10,7 @@ import (
 
 	"varve/internal/bucket/compaction"
 	"varve/internal/bucket/segmentpage"
+	"varve/internal/replication/rebuilt"
 	"varve/metadata"
 	"varve/tiering/internal/manifest"
 )
@@ -40,6 +41,7 @@ func adapt(ledger manifest.Ledger) (Store, Unsupported) {
 		or[mergeCursors](ledger, absent{}),
 		or[mergeAdopter](ledger, absent{}),
 		or[finalOffsets](ledger, absent{}),
+		or[segmentEnds](ledger, absent{}),
 		or[lossLedger](ledger, absent{}),
 		or[shareOffsets](ledger, absent{}),
 		or[uploadRequests](ledger, absent{}),
@@ -68,6 +70,7 @@ type adapted struct {
 	mergeCursors
 	mergeAdopter
 	finalOffsets
+	segmentEnds
 	lossLedger
 	shareOffsets
 	uploadRequests
@@ -166,6 +169,11 @@ func (absent) FinalOffsets(context.Context, metadata.BrokerID) (map[metadata.Top
 func (absent) RaiseFinalOffsets(context.Context, metadata.BrokerID, *metadata.Image,
 	map[metadata.TopicPartition]int64) error {
 	return nil
+}
+
+func (absent) SegmentEnds(context.Context,
+	[]metadata.TopicPartition) (map[metadata.TopicPartition]rebuilt.SegmentEnd, error) {
+	return nil, nil // each partition is looked up by itself
 }
 
 func (absent) RaiseVersion(context.Context, int64) error {

@@ -5,6 +5,7 @@ import (
 
 	"varve/internal/bucket/compaction"
 	"varve/internal/bucket/segmentpage"
+	"varve/internal/replication/rebuilt"
 	"varve/metadata"
 	"varve/tiering/internal/manifest"
 )
@@ -20,6 +21,7 @@ type Store interface {
 	mergeCursors
 	mergeAdopter
 	finalOffsets
+	segmentEnds
 	lossLedger
 	shareOffsets
 	uploadRequests
@@ -51,6 +53,12 @@ type finalOffsets interface {
 	RaiseFinalOffsets(ctx context.Context, leader metadata.BrokerID, im *metadata.Image,
 		ends map[metadata.TopicPartition]int64) error
 	RaiseVersion(ctx context.Context, version int64) error
+}
+
+// segmentEnds are where the logs of a takeover begin.
+type segmentEnds interface {
+	SegmentEnds(ctx context.Context,
+		tps []metadata.TopicPartition) (map[metadata.TopicPartition]rebuilt.SegmentEnd, error)
 }
 
 // A lossLedger keeps lost offsets until an operator accepts the loss.
