@@ -11,11 +11,19 @@ import (
 
 const (
 	maxSize = 1000 // requests in one batch
-	// After a batch, the next one waits for pausePerRequest for each request in it. So a single request hardly waits,
-	// and a flood takes few batches however quick each one is.
-	pausePerRequest = 10 * time.Millisecond
-	maxPause        = 100 * time.Millisecond
+	// These are for pause.
+	pausePerRequest      = 10 * time.Millisecond
+	firstPause, maxPause = 40 * time.Millisecond, time.Second
 )
+
+// pause returns how long the next batch waits after one of size requests. Batches have followed each other for elapsed.
+// A single request hardly waits. A flood takes few batches however slowly it arrives, and ends at most a quarter later.
+func pause(size int, elapsed time.Duration) time.Duration {
+	if size == maxSize {
+		return 0
+	}
+	return min(time.Duration(size)*pausePerRequest, max(firstPause, elapsed/4), maxPause)
+}
 
 // A RunFunc carries out a batch. Result i belongs to request i; an error is that of all.
 type RunFunc[Request, Result any] func(context.Context, []Request) ([]Result, error)
@@ -79,11 +87,10 @@ func (q *Queue[Request, Result]) next() []*call[Request, Result] {
 }
 
 func (q *Queue[Request, Result]) drain() {
+	began := time.Now()
 	for calls := q.next(); len(calls) > 0; calls = q.next() {
 		q.runBatch(calls)
-		if len(calls) < maxSize {
-			wait.Sleep(q.ctx, min(time.Duration(len(calls))*pausePerRequest, maxPause))
-		}
+		wait.Sleep(q.ctx, pause(len(calls), time.Since(began)))
 	}
 }
 

@@ -34,7 +34,7 @@ func TestAFloodTakesFewBatches(t *testing.T) {
 		}
 		calls.Wait()
 		wait.Sleep(t.Context(), time.Second)
-		if batches > 13 {
+		if batches > 16 {
 			t.Errorf("%d batches in a second", batches)
 		}
 	})

@@ -1,10 +1,12 @@
 package testcluster
 
 import (
+	"bytes"
 	"io"
 	"net"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 )
@@ -28,8 +30,9 @@ const reopen = 20 * time.Millisecond
 // A Proxy passes TCP connections on to an address, until it is told not to. While nobody listens
 // there, nobody listens at the proxy's address either. It is safe for concurrent use.
 type Proxy struct {
-	addr    *net.TCPAddr
-	running sync.WaitGroup
+	addr         *net.TCPAddr
+	running      sync.WaitGroup
+	transactions atomic.Int64
 
 	mu struct {
 		sync.Mutex
@@ -253,6 +256,7 @@ func (p *Proxy) copy(c *proxied, dst io.Writer, src io.Reader) {
 	for {
 		n, err := src.Read(buf)
 		if src == c.server {
+			p.transactions.Add(int64(bytes.Count(buf[:n], readyAndIdle)))
 			time.Sleep(p.delay())
 		}
 
@@ -269,6 +273,12 @@ func (p *Proxy) copy(c *proxied, dst io.Writer, src io.Reader) {
 	c.close()
 	p.mu.Unlock()
 }
+
+// readyAndIdle is the message with which Postgres ends its response to a transaction, also one of a single statement.
+var readyAndIdle = []byte("Z\x00\x00\x00\x05I")
+
+// Transactions returns how many have ended behind a proxy to Postgres without TLS.
+func (p *Proxy) Transactions() int64 { return p.transactions.Load() }
 
 func (p *Proxy) delay() time.Duration {
 	p.mu.Lock()
