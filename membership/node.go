@@ -60,6 +60,8 @@ type NodeConfig struct {
 	// DirStates returns all configured directories in a new slice, without waiting for a disk. nil: none is known to be
 	// full or to have failed.
 	DirStates func() []unwritable.Dir
+	// BucketAccess returns what this broker has to report of the bucket, without waiting for it. It may be nil.
+	BucketAccess func() unwritable.BucketAccess
 
 	// Probe finds out how a suspected broker is. It returns within ctx. nil: no suspicion is ever
 	// confirmed.

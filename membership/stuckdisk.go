@@ -85,7 +85,7 @@ func (n *Node) showDisks(dirs []unwritable.Dir, logged map[metadata.DirID]unwrit
 	n.metrics.setUnwritable(counts)
 }
 
-// yieldDirs records the states of dirs, and yields their replicas. It writes only what the image lacks,
+// yieldDirs records the states of dirs and of the bucket, and yields replicas. It writes only what the image lacks,
 // which also covers new partitions, followers that have caught up since, and commits that Postgres lost.
 func (n *Node) yieldDirs(ctx context.Context, dirs []unwritable.Dir) error {
 	im, self, epoch := n.cfg.Publisher.Image(), n.cfg.Registration.ID, n.Epoch()
@@ -95,6 +95,9 @@ func (n *Node) yieldDirs(ctx context.Context, dirs []unwritable.Dir) error {
 
 	// The state comes first, or leaders would take the replicas back in.
 	own := unwritable.NewSet(self, epoch, dirs)
+	if n.cfg.BucketAccess != nil {
+		own = own.WithBucket(self, epoch, n.cfg.BucketAccess())
+	}
 	if n.dirStore != nil && !maps.Equal(own, unwritable.In(im).OfBroker(self)) {
 		err := n.dirStore.SetUnwritable(ctx, self, epoch, own)
 		if n.observe(ctx, err); err != nil {

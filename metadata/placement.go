@@ -6,6 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"varve/internal/config"
 	"varve/internal/protocol/kafkaerr"
 )
 
@@ -20,6 +21,8 @@ type Placer struct {
 	brokers []*candidate // the live ones first, in the order of stripe
 	live    int
 	byID    map[BrokerID]*candidate
+
+	leaderRack string // for the next call of Place; empty: any
 }
 
 // A candidate is a broker with what it holds.
@@ -27,6 +30,14 @@ type candidate struct {
 	*Broker
 	rank              int // a broker gets a replica of a partition only if all of lower ranks have one
 	leaders, replicas count
+}
+
+// distanceTo returns 0 if c is in rack or that is empty, and otherwise 1.
+func (c *candidate) distanceTo(rack string) int {
+	if rack == "" || c.Rack == rack {
+		return 0
+	}
+	return 1
 }
 
 // A count is of the topic being placed, and of the whole cluster.
@@ -73,8 +84,9 @@ func (pl *Placer) tally(t *Topic, add func(*count)) {
 	}
 }
 
-// Extend says that the next call of Place adds partitions to t, and returns pl.
+// Extend says that the next call of Place adds partitions to t, and returns pl. t may have none yet.
 func (pl *Placer) Extend(t *Topic) *Placer {
+	pl.leaderRack = t.Configs[config.LeaderRack]
 	pl.tally(t, func(c *count) { c.topic++ })
 	return pl
 }
@@ -84,7 +96,8 @@ func (pl *Placer) Extend(t *Topic) *Placer {
 //
 //  1. accept replicas. The others are the last resort of restores and forks;
 //  2. are live, as a leader must be;
-//  3. are in the rack with the fewest replicas of the partition;
+//  3. are in the topic's varve.leader.rack (see Extend) or, as followers, in the rack with the fewest replicas of the
+//     partition;
 //  4. have the fewest of the topic, and then of all topics.
 //
 // Equal brokers take turns, in an order in which racks alternate. start chooses whose turn
@@ -93,6 +106,9 @@ func (pl *Placer) Extend(t *Topic) *Placer {
 // Place fails with INVALID_REPLICATION_FACTOR if replicas is not in [1, registered brokers], or if
 // no broker is live. It fails with INVALID_PARTITIONS if partitions < 1.
 func (pl *Placer) Place(from, partitions, replicas, start int) ([][]BrokerID, error) {
+	leaderRack := pl.leaderRack
+	pl.leaderRack = ""
+
 	switch {
 	case partitions < 1:
 		return nil, kafkaerr.New(kerr.InvalidPartitions, "%d partitions", partitions)
@@ -107,7 +123,8 @@ func (pl *Placer) Place(from, partitions, replicas, start int) ([][]BrokerID, er
 	leaders := make([]*candidate, partitions)
 	for i := range leaders {
 		leaders[i] = slices.MinFunc(rotate(pl.brokers[:pl.live], start+from+i), func(a, b *candidate) int {
-			return cmp.Or(a.rank-b.rank, a.leaders.compare(b.leaders), a.replicas.compare(b.replicas))
+			return cmp.Or(a.rank-b.rank, a.distanceTo(leaderRack)-b.distanceTo(leaderRack),
+				a.leaders.compare(b.leaders), a.replicas.compare(b.replicas))
 		})
 		leaders[i].leaders.add()
 		leaders[i].replicas.add()

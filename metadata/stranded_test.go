@@ -15,9 +15,10 @@ func TestElectOutside(t *testing.T) {
 		"automatic":           {Broker{Fenced: true, AutoID: true}, Broker{}, "3 [3 4] [3] 1 1"},
 		"draining":            {Broker{Fenced: true, Draining: true}, Broker{}, "3 [3 4] [3] 1 1"},
 		"automatic successor": {Broker{Fenced: true}, Broker{AutoID: true}, "3 [3 4] [3] 1 1"},
-		"all with node.id":    {Broker{Fenced: true}, Broker{}, unchanged},
+		"all with node.id":    {Broker{Fenced: true}, Broker{}, "3 [3 4] [3] 1 1"},
 		"replicas live":       {Broker{AutoID: true}, Broker{}, unchanged},
-		"no spare":            {Broker{Fenced: true, AutoID: true}, Broker{Draining: true}, unchanged},
+		"only draining":       {Broker{Fenced: true, AutoID: true}, Broker{Draining: true}, "3 [3 2] [3] 1 1"},
+		"no spare":            {Broker{Fenced: true, AutoID: true}, Broker{InShutdown: true}, unchanged},
 	} {
 		brokers := map[BrokerID]*Broker{}
 		for i, b := range []Broker{c.old, c.old, c.spare, c.spare} {

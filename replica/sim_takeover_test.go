@@ -65,7 +65,8 @@ func (w *simWorld) replaceLeader() {
 // takeOver is Store.TakeOver.
 func (pg *simPostgres) takeOver() {
 	if now := pg.now(); now.partition.Leader == metadata.NoBroker && now.partition.BucketInSync {
-		pg.change(bucketisr.Elect(now.partition, now.brokers, pg.w.dice.IntN(4)), "a takeover")
+		pg.change(bucketisr.Elect(now.partition, now.brokers, bucketisr.Placement{Turn: pg.w.dice.IntN(4)}),
+			"a takeover")
 	}
 }
 

@@ -28,7 +28,7 @@ func (s *Server) readsOffsetsTopic(r *request, name string) bool {
 func (p *topicPlan) addOffsetsTopic() {
 	factor := offsetsfeed.ReplicationFactor(p.image, int(p.broker.DefaultReplicationFactor))
 	assignment, err := p.place(kmsg.CreateTopicsRequestTopic{Topic: metadata.OffsetsTopic,
-		NumPartitions: metadata.GroupShards, ReplicationFactor: int16(factor)})
+		NumPartitions: metadata.GroupShards, ReplicationFactor: int16(factor)}, nil)
 	if err != nil {
 		p.failed[metadata.OffsetsTopic] = err
 		return

@@ -108,7 +108,7 @@ func (p *topicPlan) plan(t kmsg.CreateTopicsRequestTopic) (n metadata.NewTopic, 
 	if n.Manual = len(t.ReplicaAssignment) > 0; n.Manual {
 		n.Assignment, err = p.checkAssignment(t)
 	} else {
-		n.Assignment, err = p.place(t)
+		n.Assignment, err = p.place(t, n.Configs)
 	}
 	if err != nil {
 		return n, err
@@ -124,7 +124,7 @@ func (p *topicPlan) plan(t kmsg.CreateTopicsRequestTopic) (n metadata.NewTopic, 
 }
 
 // place lets the placement rule choose the replicas.
-func (p *topicPlan) place(t kmsg.CreateTopicsRequestTopic) ([][]metadata.BrokerID, error) {
+func (p *topicPlan) place(t kmsg.CreateTopicsRequestTopic, configs map[string]string) ([][]metadata.BrokerID, error) {
 	partitions := t.NumPartitions
 	replicas := int32(t.ReplicationFactor)
 
@@ -153,6 +153,7 @@ func (p *topicPlan) place(t kmsg.CreateTopicsRequestTopic) ([][]metadata.BrokerI
 	if p.placer == nil {
 		p.placer = metadata.NewPlacer(p.image)
 	}
+	p.placer.Extend(&metadata.Topic{Configs: configs})
 	return placeReplicas(p.placer, t.Topic, 0, int(partitions), int(replicas))
 }
 

@@ -441,8 +441,8 @@ var generalMistakes = []testedMistake{
 	{"internal/store/postgres", "TestACrashIsTakenOverOnlyWithTheBucketInSyncAndAFence", mistake{
 		"fence: a store that cannot keep one gets takeovers",
 		[]edit{{"internal/store/cluster/takeover.go",
-			`derived, canFence)`,
-			`derived, true)`}}}},
+			`derived, canFence, leaders)`,
+			`derived, true, leaders)`}}}},
 	{"internal/store/postgres", "TestAFailoverMayHaveForgottenThatTheBucketLeft", mistake{
 		"the bucket stays in the ISR through a failover of Postgres",
 		[]edit{{"internal/store/cluster/bucket_isr.go",

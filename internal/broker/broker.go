@@ -33,6 +33,7 @@ import (
 	"varve/internal/bucket/drain"
 	"varve/internal/cluster/balancer"
 	"varve/internal/cluster/offsetsfeed"
+	"varve/internal/cluster/takeover"
 	"varve/internal/cluster/visible"
 	"varve/internal/config"
 	"varve/internal/httpapi"
@@ -125,6 +126,7 @@ type broker struct {
 	commitSearches singleflight.Group         // by producer
 	healthProbes   singleflight.Group         // by what is probed
 	fenceProbe     atomic.Pointer[fenceProbe] // the last one; nil: none
+	bucketAccess   takeover.Access
 	losses         lossCache
 	backupCheck    backupCheck
 }

@@ -1,6 +1,8 @@
 package broker
 
 import (
+	"context"
+	"fmt"
 	"maps"
 	"slices"
 	"time"
@@ -24,6 +26,21 @@ func (b *broker) paths() map[bucketpath.Path]map[metadata.TopicID]int {
 		}
 	})
 	return all
+}
+
+func (b *broker) isRefusing() bool { return len(b.paths()[bucketpath.Refusing]) > 0 }
+
+// probeAccess is takeover.AccessConfig.Probe.
+func (b *broker) probeAccess(_ context.Context, write bool) error {
+	_, err := sharedProbe(&b.healthProbes, fmt.Sprint("access ", write), storeProbeTimeout,
+		func(ctx context.Context) (bool, error) {
+			err := b.tier.ProveOwnership(ctx)
+			if err != nil || !write {
+				return false, err
+			}
+			return b.tier.CanFence(ctx) // its PUT leaves no new object
+		})
+	return err
 }
 
 func (b *broker) replicationFacts() *health.ReplicationFacts {

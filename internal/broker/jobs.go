@@ -47,7 +47,10 @@ func (b *broker) runJobs(ctx context.Context, isController func() bool) {
 		all = append(all, takeover.NewJob(takeover.Config{Store: b.store, Image: b.publisher.Image,
 			IsController: isController, After: func() time.Duration { return b.current().TakeoverAfter },
 			EmptyDisk: b.emptyDisk, CheckBucket: b.checkBackupOwner, CanFence: b.tier.CanFence,
-			Now: time.Now, Logger: b.log}))
+			Self: metadata.BrokerID(b.cfg.NodeID), Now: time.Now, Logger: b.log}))
+		all = append(all, takeover.NewAccessJob(takeover.AccessConfig{Self: metadata.BrokerID(b.cfg.NodeID),
+			Image: b.publisher.Image, IsRefusing: b.isRefusing, Probe: b.probeAccess, Result: &b.bucketAccess,
+			Logger: b.log}))
 
 		watched := transport.NewPeers(b.dialer, "probe", b.publisher.Image)
 		defer watched.Close()

@@ -55,7 +55,7 @@ func (b *broker) membership() (*membership.Node, error) {
 		LogDirs: b.store, DirStates: b.disks.States, Controllers: b.store, Publisher: b.publisher,
 		HeartbeatInterval: b.cfg.BrokerHeartbeatInterval, SessionTimeout: b.cfg.BrokerSessionTimeout,
 		LagTimeMax: func() time.Duration { return b.current().ReplicaLagTimeMax }, Probe: b.probe,
-		Listed: b.listsThis, Cordoned: b.cordonedDirs,
+		Listed: b.listsThis, Cordoned: b.cordonedDirs, BucketAccess: b.bucketAccess.Get,
 		Balance: membership.Balance{Interval: b.cfg.ImbalanceCheckInterval, Percentage: int(b.cfg.ImbalancePercentage)},
 		Logger:  b.logOf(logging.Membership), Registerer: b.reg}), nil
 }

@@ -30,7 +30,8 @@ func replicationTopicTable() []Def {
 			"What a topic that replicates through the bucket does when that fails: direct goes on without it, and "+
 				"none refuses writes.", "direct", "none"),
 		{Name: LeaderRack, Type: String, Topic: true, Dynamic: true,
-			Doc: "The rack of the topic's preferred leaders, if it has replicas there. It needs varve.balance=full."},
+			Doc: "The rack of the topic's leaders. New partitions and takeovers go there if a broker there can take " +
+				"them. Existing partitions move there with varve.balance=full."},
 	}
 }
 

@@ -8,6 +8,8 @@ import (
 
 	"varve/internal/base/textfmt"
 	"varve/internal/cluster/planner"
+	"varve/internal/config"
+	"varve/metadata"
 )
 
 // Planning is the planner's input, and the repairs and drains that it cannot start.
@@ -83,8 +85,27 @@ func (r *Report) checkBalance(s State) Check {
 		c.add(Warning, "%s without progress: see varve cluster partitions move-status",
 			textfmt.Count(f.StalledMoves, "move"))
 	}
+	if astray := outsideLeaderRack(s.Image); s.Planning != nil && r.Balance != planner.Full && len(astray) > 0 {
+		c.add(Warning, "partitions move to their %s only with varve.balance=full: %s", config.LeaderRack,
+			s.nameTopics(astray))
+	}
 	if slices.ContainsFunc(r.Blocked, func(b Blocked) bool { return !b.Waiting }) {
 		c.add(Warning, "some moves are blocked")
 	}
 	return c
+}
+
+// outsideLeaderRack returns the topics with a preferred leader outside their varve.leader.rack.
+func outsideLeaderRack(im *metadata.Image) (topics []metadata.TopicID) {
+	for id, t := range im.Topics {
+		rack := t.Configs[config.LeaderRack]
+		isOutside := func(p *metadata.Partition) bool {
+			b := im.Brokers[p.Replicas[0]]
+			return b != nil && b.Rack != rack
+		}
+		if rack != "" && t.IsVisible() && slices.ContainsFunc(t.Partitions, isOutside) {
+			topics = append(topics, id)
+		}
+	}
+	return topics
 }

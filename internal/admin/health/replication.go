@@ -95,6 +95,7 @@ func (r *Report) checkReplication(s State) []Check {
 		c.add(Warning, "fallen back to direct replication until the bucket has worked for 30 s: %s",
 			s.nameTopics(all.Fallback))
 	}
+	s.checkBucketAccess(&c)
 	s.checkTakeovers(&c, all)
 
 	detail := textfmt.Count(n, "topic") + " through the bucket"

@@ -352,30 +352,26 @@ func (s State) whyLeaderless(topic string, p *metadata.Partition) []string {
 		why = append(why, reason)
 	}
 
-	if p.BucketInSync {
-		return append(why, "the bucket has all its records: a live broker takes it over by itself once the bucket "+
-			"responds, unless the check of replication says that the store cannot fence")
-	}
-
-	in := fmt.Sprintf("ISR %v", p.ISR)
-	if len(p.ELR) > 0 {
-		in += fmt.Sprintf(", eligible %v", p.ELR)
-	}
-	return append(why, fmt.Sprintf("no in-sync replica is live: %s; if none comes back, give up the records that the "+
-		"bucket lacks with `varve cluster partitions elect %s -p %d --unclean`", in,
-		topic, p.TopicPartition.Partition))
+	return append(why, s.adviseOnOffline(topic, p))
 }
 
 // whyMissing says why each replica outside of the ISR is not in it, and which cannot be written.
 func (s State) whyMissing(p *metadata.Partition) []string {
+	set := unwritable.In(s.Image)
 	var why []string
 	if p.Recovery == metadata.Recovering {
 		why = append(why, fmt.Sprintf("broker %d rebuilds the partition from the bucket",
 			p.Leader))
 	}
+	if p.Recovery == metadata.Recovering && set.Bucket(s.Image.Brokers[p.Leader]) == unwritable.NoBucket {
+		why = append(why, explainNoBucket(p.Leader))
+	}
+	if set.CanYieldToBucket(p, s.Image.Brokers) {
+		why = append(why, fmt.Sprintf("broker %d leads, and cannot write: %s", p.Leader, s.explainYield()))
+	}
 
 	for _, id := range p.Replicas {
-		if d, found := unwritable.In(s.Image).DirOf(p, s.Image.Brokers[id]); found && !s.Image.Brokers[id].Fenced {
+		if d, found := set.DirOf(p, s.Image.Brokers[id]); found && !s.Image.Brokers[id].Fenced {
 			why = append(why, d.Explain(id))
 			continue
 		}

@@ -29,6 +29,7 @@ func TestWhoIsSynced(t *testing.T) {
 		{name: "it is fenced", partition: metadata.Partition{Leader: 2, Replicas: ids{2}, ISR: ids{2}}, fenced: true,
 			atStart: "live", later: "live"},
 	} {
+		c.partition.Dirs = make([]metadata.DirID, len(c.partition.Replicas))
 		im := &metadata.Image{
 			Brokers: map[metadata.BrokerID]*metadata.Broker{1: {ID: 1, Fenced: c.fenced}},
 			Topics:  map[metadata.TopicID]*metadata.Topic{{}: {Partitions: []*metadata.Partition{&c.partition}}},

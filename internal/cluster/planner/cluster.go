@@ -277,6 +277,9 @@ func (b *broker) stays() bool { return b.live && !b.Draining }
 
 // receives reports whether b can get a new replica.
 func (b *broker) receives() bool {
+	if b.unwritable.Bucket(b.Broker) == unwritable.NoBucket {
+		return false
+	}
 	return b.live && b.AcceptsReplicas() && !b.slots.jammed && (len(b.unwritable) == 0 ||
 		slices.ContainsFunc(b.Dirs, func(d metadata.DirID) bool { return !b.unwritable.HasDir(b.Broker, d) }))
 }

@@ -3,6 +3,7 @@ package planner
 import (
 	"github.com/google/uuid"
 
+	"varve/internal/config"
 	"varve/metadata"
 )
 
@@ -20,6 +21,7 @@ func EvenOut(im *metadata.Image, topics []metadata.NewTopic) [][][]metadata.Brok
 		}
 		t := c.newTopic(from)
 		t.pinned = n.Manual
+		t.leaderRack = n.Configs[config.LeaderRack]
 		c.topics = append(c.topics, t)
 	}
 	c.countTopics()

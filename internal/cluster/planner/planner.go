@@ -116,6 +116,7 @@ func Plan(in Input) Result {
 		return c.finish()
 	}
 	c.explainWaits()
+	c.explainMissingRacks()
 	c.repair()
 
 	// A goal starts only when those before it have started all their moves. Otherwise it would even out
@@ -127,6 +128,7 @@ func Plan(in Input) Result {
 	}{
 		{in.Mode != Off && stable, c.spreadRacks},
 		{in.Mode != Off && !in.Settling && !in.DisksSettling, c.relieveDisks},
+		{in.Mode == Full && stable, c.enterLeaderRacks},
 		{in.Mode == Full && stable, c.balanceReplicas},
 		{in.Mode == Full && stable, c.balanceLeaders},
 		{in.Mode == Full && stable, c.balanceTraffic},

@@ -133,14 +133,17 @@ func (c *cluster) unsuitable(p *partition, from, to *broker, r Reason) (why stri
 // bestTarget returns the best of the allowed brokers for the replica of p on from, or nil. It goes by
 // the order of the goals, so that they need not move the replica again.
 func (c *cluster) bestTarget(p *partition, from *broker, allowed func(*broker) bool) (best *broker) {
-	var bestCost [4]int
+	var bestCost [5]int
 	for _, b := range c.brokers {
 		if !b.receives() || p.has(b) || !allowed(b) || p.failedOn(b) {
 			continue
 		}
-		cost := [...]int{p.rackCost(from, b), 0, p.topic.count(asReplica, b), b.count[asReplica]}
+		cost := [...]int{p.rackCost(from, b), 0, 0, p.topic.count(asReplica, b), b.count[asReplica]}
 		if !b.fits(p, c.maxFill) {
 			cost[1] = 1
+		}
+		if p.missesLeaderRack(from, b) {
+			cost[2] = 1
 		}
 		if best == nil || slices.Compare(cost[:], bestCost[:]) < 0 {
 			best, bestCost = b, cost

@@ -37,7 +37,7 @@ func (c *cluster) evenReplicas(s *scope) {
 }
 
 // findReplica returns a replica that should move to a broker, or nil. It prefers one whose leader has
-// a slot. closed caches, by broker, that rack spread keeps all its replicas out of that broker's rack.
+// a slot. closed caches, by broker, that rules on racks keep all its replicas out of that broker's rack.
 func (c *cluster) findReplica(s *scope, to *broker, closed []bool) (found *partition, from *broker) {
 	for i := len(s.brokers) - 1; found == nil && s.gap(s.brokers[i], to) >= 2; i-- {
 		from = s.brokers[i]
@@ -46,7 +46,7 @@ func (c *cluster) findReplica(s *scope, to *broker, closed []bool) (found *parti
 		}
 		closed[from.index] = true
 		for _, p := range s.movable[from.index] {
-			if p.rackCost(from, to) > 0 {
+			if p.rackCost(from, to) > 0 || p.leavesLeaderRack(from, to) {
 				continue
 			}
 			closed[from.index] = false

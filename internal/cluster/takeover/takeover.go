@@ -1,5 +1,5 @@
-// Package takeover decides when an offline partition stops waiting for a disk, and goes on from the bucket
-// (docs/internals/design/0017-shutdown.md). The store decides whether that is safe.
+// Package takeover decides when a partition stops waiting for a disk, or for a leader that cannot write, and goes on
+// from the bucket (docs/internals/design/0017-shutdown.md). The store decides whether that is safe.
 package takeover
 
 import (
@@ -30,6 +30,7 @@ type Store interface {
 
 // Config of the job. All fields are required.
 type Config struct {
+	Self         metadata.BrokerID
 	Store        Store
 	Image        func() *metadata.Image
 	IsController func() bool
@@ -59,15 +60,17 @@ type watcher struct {
 	joined  time.Time                             // when a broker last became live
 	asked   int                                   // for how many partitions of image the store has decided
 	warned  bool                                  // that the store cannot fence
+	reports reportAges
 }
 
 func (w *watcher) runOnce(ctx context.Context) error {
 	now := w.Now()
 	w.observe(w.Image(), now)
-	if len(w.offline) == 0 || !w.IsController() || w.image.CheckLevel(feature.Takeover) != nil {
+	w.reports = w.reports.updated(w.image, now)
+	if len(w.offline)+len(w.reports) == 0 || !w.isOnDuty() || w.image.CheckLevel(feature.Takeover) != nil {
 		return nil
 	}
-	due := w.due(now)
+	due := append(w.due(now), w.reports.yielding(w.image, now)...)
 	if len(due) <= w.asked {
 		return nil
 	}

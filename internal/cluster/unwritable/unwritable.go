@@ -1,6 +1,6 @@
-// Package unwritable is the state of log directories that cannot be written, and the rule by which
-// their replicas give way. Each broker records its own in broker_config, so every image has them.
-// Leaders keep such replicas out of the ISR, and thereby out of preferred elections. The package is pure.
+// Package unwritable is the state of brokers that cannot write to a log directory or to the bucket, and the rules by
+// which they give way. Each broker records its own in broker_config, so every image has them. Leaders keep replicas
+// in such directories out of the ISR, and thereby out of preferred elections. The package is pure.
 package unwritable
 
 import (
@@ -46,8 +46,8 @@ func (d Dir) Explain(id metadata.BrokerID) string {
 	return fmt.Sprintf("log directory %s of broker %d %s", d.Path, id, text)
 }
 
-// A Set maps "broker/epoch/directory" to "reason path". The epoch voids what an earlier process has
-// left. A Set is immutable, and nil is empty.
+// A Set maps "broker/epoch/directory" to "reason path", and "broker/bucket/epoch" to a BucketAccess. The epoch voids
+// what an earlier process has left. A Set is immutable, and nil is empty.
 type Set map[string]string
 
 // In returns the set of all brokers.
@@ -145,21 +145,4 @@ func (s Set) Yield(p *metadata.Partition, id metadata.BrokerID, brokers map[meta
 		}
 	}
 	return metadata.WithoutBroker(p, id, brokers, minISR, false)
-}
-
-// RebuildElsewhere amends a takeover from the bucket that is not stored yet: if its leader cannot write,
-// a replica that can is chosen. While it rebuilds, a leader has nobody in sync to yield to.
-func (s Set) RebuildElsewhere(p *metadata.Partition,
-	brokers map[metadata.BrokerID]*metadata.Broker) *metadata.Partition {
-	if !s.HasReplica(p, brokers[p.Leader]) {
-		return p
-	}
-	for i, id := range p.Replicas {
-		if metadata.Electable(p, i, brokers) && !s.HasReplica(p, brokers[id]) {
-			next := *p
-			next.Leader, next.ISR = id, []metadata.BrokerID{id}
-			return &next
-		}
-	}
-	return p
 }

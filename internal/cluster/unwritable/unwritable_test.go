@@ -25,7 +25,7 @@ func TestOnlyReplicasThatCanWriteTakeOver(t *testing.T) {
 		slices.Contains(next.ISR, 1) {
 		t.Errorf("leader %d, ISR %v", next.Leader, next.ISR)
 	}
-	if next := s.RebuildElsewhere(p, brokers); next.Leader != 3 {
+	if next := s.TakeOver(p, brokers, "", 0); next.Leader != 3 {
 		t.Errorf("broker %d rebuilds", next.Leader)
 	}
 	if s.CanYield(p, 1, metadata.DirID{9}, brokers) {

@@ -10,14 +10,16 @@ import (
 	"varve/metadata"
 )
 
-// Elect returns p with live brokers in place of absent ones, as far as there are any, and led by the first
-// of them, which rebuilds the log from the bucket.
-// Among equal brokers, turn chooses. The result is p itself if a disk can lead, or no broker can.
-func Elect(p *metadata.Partition, brokers map[metadata.BrokerID]*metadata.Broker, turn int) *metadata.Partition {
-	if metadata.Elect(p, brokers, metadata.KeepLeader, false, 1).Leader != metadata.NoBroker {
+// Elect returns p with live brokers in place of absent ones, as far as there are any, and with a leader that rebuilds
+// the log from the bucket. If p has a leader that rules exclude, that one is replaced.
+// The result is p itself if a disk can lead, or no broker can.
+func Elect(p *metadata.Partition, brokers map[metadata.BrokerID]*metadata.Broker, rules Placement) *metadata.Partition {
+	c := chooser{Placement: rules, brokers: brokers}
+	onDisk := metadata.Elect(p, brokers, metadata.KeepLeader, false, 1).Leader
+	if onDisk != metadata.NoBroker && (onDisk != p.Leader || c.canLead(onDisk)) {
 		return p
 	}
-	isLive := (&metadata.Image{Brokers: brokers}).Live
+
 	next := &metadata.Partition{TopicPartition: p.TopicPartition, LeaderEpoch: p.LeaderEpoch + 1,
 		PartitionEpoch: p.PartitionEpoch + 1, Recovery: metadata.Recovering, LogStartOffset: p.LogStartOffset,
 		BucketInSync: p.BucketInSync}
@@ -27,25 +29,32 @@ func Elect(p *metadata.Partition, brokers map[metadata.BrokerID]*metadata.Broker
 		}
 	}
 	for i, id := range next.Replicas {
-		if !isLive(id) {
-			id = metadata.SpareBroker(next, brokers, turn)
+		if !c.isLive(id) {
+			id = c.replacement(next)
 		}
-		if id == metadata.NoBroker {
-			continue
-		}
-		next.Replicas[i] = id
-		if !slices.Contains(brokers[id].Dirs, next.Dirs[i]) {
-			next.Dirs[i] = uuid.Nil
+		if id != metadata.NoBroker {
+			assign(next, i, brokers[id])
 		}
 	}
 
-	first := slices.IndexFunc(next.Replicas, isLive)
-	if first < 0 {
+	next.Leader = c.leader(next)
+	if next.Leader == metadata.NoBroker {
 		return p
 	}
-	next.Leader = next.Replicas[first]
+	if !slices.Contains(next.Replicas, next.Leader) {
+		unable := slices.IndexFunc(next.Replicas, func(id metadata.BrokerID) bool { return !c.canLead(id) })
+		assign(next, max(unable, 0), brokers[next.Leader])
+	}
 	next.ISR = []metadata.BrokerID{next.Leader}
 	return next
+}
+
+// assign gives replica i of p to b. It keeps the directory only if b has that.
+func assign(p *metadata.Partition, i int, b *metadata.Broker) {
+	p.Replicas[i] = b.ID
+	if !slices.Contains(b.Dirs, p.Dirs[i]) {
+		p.Dirs[i] = uuid.Nil
+	}
 }
 
 // Permit returns a leader's change of p as Postgres may make it. isStrict says that the topic replicates through the

@@ -7,6 +7,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"varve/internal/cluster/unwritable"
 	"varve/internal/protocol/kafkaerr"
 	"varve/internal/store/db"
 	"varve/internal/store/deletions"
@@ -37,6 +38,10 @@ func (s *Store) ElectLeaders(ctx context.Context, kind metadata.ElectionType, tp
 		if err != nil {
 			return false, err
 		}
+		set, err := readUnwritable(ctx, tx)
+		if err != nil {
+			return false, err
+		}
 
 		current := map[metadata.TopicPartition]*metadata.Partition{}
 		keys := tps
@@ -51,7 +56,7 @@ func (s *Store) ElectLeaders(ctx context.Context, kind metadata.ElectionType, tp
 		out = make([]error, len(keys))
 		var changed []*metadata.Partition
 		for i, tp := range keys {
-			next, err := electOnRequest(current[tp], kind, brokers, minISR(tp.TopicID), i)
+			next, err := electOnRequest(current[tp], kind, brokers, set, minISR(tp.TopicID), i)
 			out[i] = err
 			if err == nil {
 				changed = append(changed, next)
@@ -66,25 +71,28 @@ func (s *Store) ElectLeaders(ctx context.Context, kind metadata.ElectionType, tp
 // electOnRequest decides one item of ElectLeaders, and returns the partition with its new leader. p
 // is nil if there is no such partition.
 func electOnRequest(p *metadata.Partition, kind metadata.ElectionType, brokers map[metadata.BrokerID]*metadata.Broker,
-	minISR, turn int) (*metadata.Partition, error) {
+	set unwritable.Set, minISR, turn int) (*metadata.Partition, error) {
 	if p == nil {
 		return nil, kerr.UnknownTopicOrPartition
 	}
 	switch kind {
 	case metadata.ElectPreferred:
-		return electPreferred(p, brokers, minISR)
+		return electPreferred(p, brokers, set, minISR)
 	case metadata.ElectUnclean:
-		return electUnclean(p, brokers, minISR, turn)
+		return electUnclean(p, brokers, set, minISR, turn)
 	}
 	return nil, kafkaerr.New(kerr.InvalidRequest, "election type %d", kind)
 }
 
 // electPreferred gives p to its first replica, and to no other.
-func electPreferred(p *metadata.Partition, brokers map[metadata.BrokerID]*metadata.Broker,
+func electPreferred(p *metadata.Partition, brokers map[metadata.BrokerID]*metadata.Broker, set unwritable.Set,
 	minISR int) (*metadata.Partition, error) {
 	preferred := p.Replicas[0]
 	if p.Leader == preferred {
 		return nil, kerr.ElectionNotNeeded
+	}
+	if p.BucketInSync && set.Bucket(brokers[preferred]) == unwritable.NoBucket {
+		return nil, kafkaerr.New(kerr.PreferredLeaderNotAvailable, "broker %d cannot write to the bucket", preferred)
 	}
 
 	next := metadata.Elect(p, brokers, metadata.PreferFirst, false, minISR)
@@ -95,16 +103,17 @@ func electPreferred(p *metadata.Partition, brokers map[metadata.BrokerID]*metada
 }
 
 // electUnclean gives p, which must have no leader, to any replica that lives, or else to another
-// broker (metadata.ElectOutside).
-func electUnclean(p *metadata.Partition, brokers map[metadata.BrokerID]*metadata.Broker,
+// broker that can write.
+func electUnclean(p *metadata.Partition, brokers map[metadata.BrokerID]*metadata.Broker, set unwritable.Set,
 	minISR, turn int) (*metadata.Partition, error) {
 	if p.Leader != metadata.NoBroker {
 		return nil, kerr.ElectionNotNeeded
 	}
 
-	next := metadata.ElectOutside(metadata.Elect(p, brokers, metadata.KeepLeader, true, minISR), brokers, turn)
+	next := set.ElectUnclean(p, brokers, minISR, turn)
 	if next.Leader == metadata.NoBroker {
-		return nil, kafkaerr.New(kerr.EligibleLeadersNotAvailable, "none of brokers %v is live", p.Replicas)
+		return nil, kafkaerr.New(kerr.EligibleLeadersNotAvailable,
+			"none of brokers %v is live, and no other broker can take their place", p.Replicas)
 	}
 	return next, nil
 }

@@ -3,11 +3,12 @@ package cluster
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5"
 
-	"varve/internal/replication/bucketisr"
+	"varve/internal/config"
 	"varve/internal/store/db"
 	"varve/internal/store/image"
 	"varve/metadata"
@@ -16,25 +17,74 @@ import (
 // TakeOver elects leaders that go on from the bucket, for those of offline that still have no leader, and that the
 // bucket has whole. Unless the store can fence, that takes a final offset: a leader that has not stopped may still
 // acknowledge. The topic derived needs neither, because Postgres has its content. It returns how many it has elected.
+//
+// offline may also have partitions whose leader cannot write (unwritable.Set.CanYieldToBucket). If that still holds,
+// they get a new leader under the same conditions: an in-sync replica if one can write.
 func (s *Store) TakeOver(ctx context.Context, offline []*metadata.Partition, derived metadata.TopicID,
 	canFence bool) (int, error) {
-	var elected []*metadata.Partition
+	leaders := []metadata.BrokerID{metadata.NoBroker}
+	for _, p := range offline {
+		if !slices.Contains(leaders, p.Leader) {
+			leaders = append(leaders, p.Leader)
+		}
+	}
+
+	var handed, elected []*metadata.Partition
 	err := s.db.Change(ctx, db.AdminOp("take partitions over"), func(ctx context.Context, tx pgx.Tx) (bool, error) {
 		brokers, err := image.ReadBrokers(ctx, tx, `FOR SHARE`)
 		if err != nil {
 			return false, err
 		}
 		topics, indexes := keysOf(offline)
-		locked, err := image.LockPartitions(ctx, tx, `WHERE `+inKeys+` AND leader = -1
+		locked, err := image.LockPartitions(ctx, tx, `WHERE `+inKeys+` AND leader = ANY ($5::int[])
 			AND (topic_id = $3 OR CASE WHEN final_offset IS NULL THEN bucket_in_sync AND $4
-				ELSE takeover_epoch IS DISTINCT FROM -1 END)`, topics, indexes, derived, canFence)
+				ELSE takeover_epoch IS DISTINCT FROM -1 END)`, topics, indexes, derived, canFence, leaders)
 		if err != nil {
 			return false, err
 		}
-		elected, err = electFromBucket(ctx, tx, locked, brokers)
-		return len(elected) > 0, err
+
+		var left []*metadata.Partition
+		handed, left, err = s.yieldToReplicas(ctx, tx, locked, brokers)
+		if err != nil {
+			return false, err
+		}
+		elected, err = electFromBucket(ctx, tx, left, brokers)
+		return len(handed)+len(elected) > 0, err
 	})
-	return len(elected), err
+	return len(handed) + len(elected), err
+}
+
+// yieldToReplicas gives locked partitions whose leader cannot write to in-sync replicas that can. left are those that
+// need a takeover, with the offline ones.
+func (s *Store) yieldToReplicas(ctx context.Context, tx pgx.Tx, locked []*metadata.Partition,
+	brokers image.BrokersByID) (handed, left []*metadata.Partition, _ error) {
+	if !slices.ContainsFunc(locked, func(p *metadata.Partition) bool { return p.Leader != metadata.NoBroker }) {
+		return nil, locked, nil
+	}
+	set, err := readUnwritable(ctx, tx)
+	if err != nil {
+		return nil, nil, err
+	}
+	minISR, err := minISR(ctx, s.db, tx, locked)
+	if err != nil {
+		return nil, nil, err
+	}
+
+	for _, p := range locked {
+		if p.Leader == metadata.NoBroker {
+			left = append(left, p)
+			continue
+		}
+		if !set.CanYieldToBucket(p, brokers) {
+			continue
+		}
+		if next := set.HandOver(p, brokers, minISR(p.TopicID)); next != p {
+			handed = append(handed, next)
+		} else {
+			left = append(left, p)
+		}
+	}
+	return handed, left, image.SavePartitions(ctx, tx, handed)
 }
 
 // electFromBucket elects leaders that go on from the bucket, and returns the partitions that have got one. REQUIRES:
@@ -45,10 +95,14 @@ func electFromBucket(ctx context.Context, tx pgx.Tx, offline []*metadata.Partiti
 	if err != nil {
 		return nil, err
 	}
+	overrides, err := topicOverrides(ctx, tx, config.LeaderRack, offline)
+	if err != nil {
+		return nil, err
+	}
 
 	for turn, p := range offline {
-		if next := bucketisr.Elect(p, brokers, turn); next != p {
-			elected = append(elected, set.RebuildElsewhere(next, brokers))
+		if next := set.TakeOver(p, brokers, overrides[p.TopicID][config.LeaderRack], turn); next != p {
+			elected = append(elected, next)
 		}
 	}
 	if err := image.SavePartitions(ctx, tx, elected); err != nil || len(elected) == 0 {

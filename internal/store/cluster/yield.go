@@ -66,7 +66,7 @@ func (s *Store) YieldDir(ctx context.Context, self metadata.BrokerID, epoch meta
 	})
 }
 
-// SetUnwritable replaces the log directories that broker self cannot write. It fails as YieldDir does.
+// SetUnwritable replaces what broker self reports of its disks and the bucket. It fails as YieldDir does.
 func (s *Store) SetUnwritable(ctx context.Context, self metadata.BrokerID, epoch metadata.BrokerEpoch,
 	own unwritable.Set) error {
 	op := db.BrokerOp("report log directories")

@@ -10,6 +10,7 @@ import (
 	"github.com/google/uuid"
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"varve/internal/cluster/unwritable"
 	"varve/internal/test/testpg"
 	"varve/metadata"
 )
@@ -302,6 +303,11 @@ func TestElectLeaders(t *testing.T) {
 	elect(metadata.ElectionType(7), []metadata.TopicPartition{p0}, kerr.InvalidRequest)
 
 	if err := s.Unregister(t.Context(), 1, b1.epoch); err != nil {
+		t.Fatal(err)
+	}
+	epoch := snapshot(t, s).Brokers[2].Epoch
+	report := unwritable.Set{}.WithBucket(2, epoch, unwritable.NoBucket) // or broker 2 would take the replica
+	if err := s.SetUnwritable(t.Context(), 2, epoch, report); err != nil {
 		t.Fatal(err)
 	}
 	elect(metadata.ElectUnclean, []metadata.TopicPartition{p0, p1}, kerr.ElectionNotNeeded,
