@@ -38,6 +38,7 @@ type Log struct {
 	// had is where the log once ended, if it was opened with less or with damage, and else 0. See
 	// Lacking.
 	had       atomic.Int64
+	partial   atomic.Bool // see ResetPartial
 	closed    atomic.Bool
 	clean     atomic.Bool // closed, with all files complete
 	whole     bool        // it was closed with all files complete before, whatever the directory was

@@ -25,6 +25,7 @@ type Earlier struct {
 	Bytes                 int64     // of Log
 	TxnIndex              []byte
 	ProducerSnapshot      []byte // at EndOffset
+	FirstSnapshot         []byte // at BaseOffset; nil: not known
 }
 
 // Prepend puts segments before the first one. They come from the newest to the oldest. What the log
@@ -35,11 +36,15 @@ type Earlier struct {
 // only together: a later one may lack a tombstone because an earlier one lacks the value.
 //
 // REQUIRES: the caller holds compaction (HoldCompaction).
-func (l *Log) Prepend(newestFirst iter.Seq2[Earlier, error]) (err error) {
+func (l *Log) Prepend(newestFirst iter.Seq2[Earlier, error]) error {
+	return l.prepend(newestFirst, true)
+}
+
+func (l *Log) prepend(newestFirst iter.Seq2[Earlier, error], isThinned bool) (err error) {
 	l.rewriting.Lock() // compaction and repair write to files of the same name
 	defer l.rewriting.Unlock()
 
-	p := &prepending{l: l, since: l.generation(), first: l.view.Load().base()}
+	p := &prepending{l: l, since: l.generation(), first: l.view.Load().base(), isThinned: isThinned}
 	defer func() {
 		if err != nil {
 			p.discard()
@@ -58,6 +63,14 @@ func (l *Log) Prepend(newestFirst iter.Seq2[Earlier, error]) (err error) {
 		return nil
 	}
 
+	// Without it, the log would not know where the transactions began that are open there.
+	if len(p.firstSnapshot) > 0 {
+		path := segmentPath(l.path, p.segments[len(p.segments)-1].base, snapshotSuffix)
+		if err := p.writeSmall(map[string][]byte{path: p.firstSnapshot}); err != nil {
+			return err
+		}
+	}
+
 	// A later tombstone may have been taken for the last record of a key of which these segments
 	// have a value. The next pass has to see both, also after a crash.
 	if l.compacted.Load() > 0 {
@@ -71,11 +84,13 @@ func (l *Log) Prepend(newestFirst iter.Seq2[Earlier, error]) (err error) {
 
 // prepending is one call of Prepend.
 type prepending struct {
-	l        *Log
-	since    int        // the log's generation when it began
-	first    int64      // where the log began then
-	segments []*segment // newest first
-	paths    []string   // that their files are to get. Until then they end in cleanedSuffix
+	l             *Log
+	since         int        // the log's generation when it began
+	first         int64      // where the log began then
+	isThinned     bool       // compaction may have removed records of the segments
+	firstSnapshot []byte     // where the oldest of segments begins
+	segments      []*segment // newest first
+	paths         []string   // that their files are to get. Until then they end in cleanedSuffix
 }
 
 // write writes all files of e's segment, under names that a crash removes.
@@ -117,6 +132,7 @@ func (p *prepending) write(e Earlier) error {
 	if end < p.first || !l.hasSnapshot(end) {
 		files[segmentPath(l.path, end, snapshotSuffix)] = snapshotAt(e, end)
 	}
+	p.firstSnapshot = e.FirstSnapshot
 	return p.writeSmall(files)
 }
 
@@ -178,8 +194,10 @@ func (p *prepending) take() error {
 		return errChanged
 	}
 
-	if err := l.dir.keepThinned(l, p.first); err != nil {
-		return err
+	if p.isThinned {
+		if err := l.dir.keepThinned(l, p.first); err != nil {
+			return err
+		}
 	}
 	mark := segmentPath(l.path, p.first, prependingSuffix)
 	if err := l.dir.fs.WriteFile(mark, nil, false); err != nil {
@@ -193,7 +211,9 @@ func (p *prepending) take() error {
 	}
 
 	slices.Reverse(p.segments)
-	l.thin(p.first)
+	if p.isThinned {
+		l.thin(p.first)
+	}
 	l.change(func(v *view) *view { return v.purgedTo(slices.Concat(p.segments, v.segments)...) })
 	return nil
 }
@@ -225,7 +245,7 @@ func (l *Log) undoPrepend(names []string) error {
 	first := int64(0)
 	for _, name := range names {
 		if offset, ok := baseOf(name, prependingSuffix); ok {
-			first = offset
+			first = max(first, offset)
 		}
 	}
 	if first == 0 {

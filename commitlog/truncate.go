@@ -233,6 +233,13 @@ func (l *Log) removeDeleted(s *segment) {
 // Reset (W) throws all local data away and starts an empty log at offset, with the producer state
 // and leader epochs that a bundle carried. It is durable on return.
 func (l *Log) Reset(offset int64, epochs []EpochEntry, producerSnapshot []byte) error {
+	if err := l.reset(offset, epochs, producerSnapshot); err != nil {
+		return err
+	}
+	return l.Complete()
+}
+
+func (l *Log) reset(offset int64, epochs []EpochEntry, producerSnapshot []byte) error {
 	if err := l.writable(); err != nil {
 		return err
 	}

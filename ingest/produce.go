@@ -136,7 +136,7 @@ func (p *Producer) appendBatch(ctx context.Context, of *batchContext, part *Part
 
 	// The leader epoch is read before the append, for the reason that appendMarker gives.
 	r.LeaderEpoch = partition.LeaderEpoch()
-	if !partition.Leading() || partition.Replaced() {
+	if !partition.TakesWrites() || partition.Replaced() {
 		return nil, 0, kerr.NotLeaderForPartition
 	}
 

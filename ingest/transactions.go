@@ -159,7 +159,7 @@ func (p *Producer) gateOf(ctx context.Context, txn Transaction, part *PartitionR
 	if err != nil {
 		return metadata.Producer{}, admission{}
 	}
-	if !partition.Leading() || partition.Replaced() {
+	if !partition.TakesWrites() || partition.Replaced() {
 		// This broker may be about to lead. The batch is refused, and those that follow it must not
 		// overtake it then.
 		if gate, _ := partition.Log().Gate(from.ID, from.Epoch); gate == commitlog.GateUnknown {

@@ -62,7 +62,7 @@ func (p bucketReplica) Inherited() (offset int64, leaderEpoch int32) {
 func (p bucketReplica) RebuiltIn() int32 {
 	p.machine.Lock()
 	defer p.machine.Unlock()
-	return p.machine.rebuilt
+	return max(p.machine.rebuilt, p.machine.partialIn)
 }
 
 func (p bucketReplica) RebuiltEnd() int64 {
@@ -101,7 +101,7 @@ func (p *Partition) applyPath() {
 	} else {
 		p.inherited.Store(nil)
 	}
-	if p.Leading() {
+	if p.TakesWrites() {
 		p.notifyAppended(time.Now()) // followers may have waited for the bucket
 		p.checkBucketISR()
 	}

@@ -95,12 +95,15 @@ func (r *errands) readBucket(e readBucket) event {
 		return nil
 	}
 
-	// Once Postgres knows of the rebuilt log, elections rely on this disk.
+	// Lost markers come before any new record. And once Postgres knows of the log, elections rely on this disk.
+	if end.IsPartial && !r.writeLostMarkers(e.epoch, nil) {
+		return nil
+	}
 	if !r.m.retry(r.p, e.epoch, "syncing the rebuilt log", r.p.awaitDurable) {
 		return nil
 	}
 	found := bucketEvent{epoch: e.epoch, end: end.Offset, epochs: end.Epochs, snapshot: end.Producers,
-		final: end.Final, filled: end.Filled}
+		final: end.Final, filled: end.Filled, isPartial: end.IsPartial}
 
 	// The machine compares what the log has with what the bucket has, and keeps the log if
 	// it goes on from there.
@@ -143,7 +146,7 @@ func (r *errands) reportRebuilt(e reportRebuilt) event {
 			return nil
 		}
 	}
-	if !r.writeLostMarkers(e.epoch, ends) {
+	if !r.p.TakesWrites() && !r.writeLostMarkers(e.epoch, ends) { // a partial log has got them
 		return nil
 	}
 	if !r.m.retry(r.p, e.epoch, "recording the rebuilt log", func() error {

@@ -11,17 +11,19 @@ import (
 
 var errNotRebuilding = errors.New("the partition has another leader epoch")
 
-// fill is a rebuilt.FillFunc for a leader epoch. It takes a tail only into an empty log, so it destroys no record.
+// fill is a rebuilt.FillFunc for a leader epoch. It takes a tail only into an empty or partial log, so
+// it destroys no record.
 func (p *Partition) fill(epoch int32, tail rebuilt.Tail) error {
 	// A log that is never synced may lose the records in a crash. On the direct path, its leader would then cut them
 	// off in the bucket, too.
 	mayForget := p.manager.cfg.Broker().Durability == "async" && !p.viaBucket()
-	if mayForget || p.log.Load().Size() > 0 {
+	l := p.log.Load()
+	if mayForget || l.Size() > 0 && !l.IsPartial() || tail.Earlier != nil {
 		return rebuilt.ErrDeclined
 	}
 
 	err := p.whileRebuilding(epoch, func(l *commitlog.Log) error {
-		_, err := p.stepLocked(tailEvent{epoch: epoch, start: tail.Start})
+		_, err := p.stepLocked(tailEvent{epoch: epoch, start: tail.Start, isPartial: tail.IsPartial})
 		if err != nil {
 			return err
 		}

@@ -15,7 +15,7 @@ import (
 
 // durable is what the log calls when more of it is on the disk, on the syncer's goroutine.
 func (p *Partition) durable(int64) {
-	if p.Leading() {
+	if p.TakesWrites() {
 		p.raise(time.Now())
 	}
 	p.manager.waiters.Touch(p.key)

@@ -29,7 +29,7 @@ func (p *Partition) WriteMirrored(w mirrorstate.Write) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	r, l, now := p.role.Load(), p.log.Load(), time.Now()
-	if !r.leads() || r.epoch != w.Epoch || p.mirrorState() != w.State || l.End() != w.End || p.removed.Load() {
+	if !r.serves() || r.epoch != w.Epoch || p.mirrorState() != w.State || l.End() != w.End || p.removed.Load() {
 		return kerr.NotLeaderForPartition
 	}
 	if need, have := p.minISR(); have < need {

@@ -87,7 +87,7 @@ func (p *Partition) name() string { return fmt.Sprintf("%s-%d", p.topic, p.key.P
 func (p *Partition) LeaderEpoch() int32 { return p.role.Load().epoch }
 
 // Leading reports whether this replica leads.
-func (p *Partition) Leading() bool { return p.role.Load().leads() }
+func (p *Partition) Leading() bool { return p.role.Load().serves() }
 
 // OthersCount reports whether replicas on other brokers are in sync or eligible, too: they have all
 // that was committed, whether their brokers live or not.
@@ -112,7 +112,7 @@ func (p *Partition) CheckLeader(currentLeaderEpoch int32) error {
 		return kerr.FencedLeaderEpoch
 	case currentLeaderEpoch >= 0 && currentLeaderEpoch > r.epoch:
 		return kerr.UnknownLeaderEpoch
-	case !r.leads():
+	case !r.serves():
 		return kerr.NotLeaderForPartition
 	}
 	return nil
@@ -121,7 +121,8 @@ func (p *Partition) CheckLeader(currentLeaderEpoch int32) error {
 // CheckReader is CheckLeader for a reader that may be content with a follower (KIP-392).
 func (p *Partition) CheckReader(currentLeaderEpoch int32, follower bool) error {
 	err := p.CheckLeader(currentLeaderEpoch)
-	if follower && errors.Is(err, kerr.NotLeaderForPartition) && p.role.Load().leader != metadata.NoBroker {
+	r := p.role.Load()
+	if follower && errors.Is(err, kerr.NotLeaderForPartition) && r.leader != metadata.NoBroker && !r.isPartial {
 		return nil
 	}
 	return err

@@ -36,12 +36,16 @@ type role struct {
 	epoch      int32             // leader epoch that was taken up last, -1: none
 	leader     metadata.BrokerID // the broker that a follower copies, this broker when leading; NoBroker: none
 	alone      bool              // leading, and there is no other replica: only this disk counts
+	isPartial  bool              // leading: only for producers and the shipper, until a takeover is complete
 	epochStart int64             // leading: log end when the epoch began
 	since      int32             // leading: the epoch from which on this broker has led without a break
 }
 
 // leads reports whether the replica accepts records from producers.
 func (r *role) leads() bool { return r.mode == modeLeading }
+
+// serves reports whether the replica leads with all its records, and so for readers and jobs, too.
+func (r *role) serves() bool { return r.leads() && !r.isPartial }
 
 // follows reports whether the replica still follows the leader of epoch. Every answer of a leader
 // is checked with it, under the partition's mutex: an answer from an earlier epoch is about another
@@ -54,16 +58,18 @@ func (r *role) follows(epoch int32) bool {
 // followers. It can be compared and printed.
 type state struct {
 	role
-	hw         int64 // high watermark: what is below is committed, and is in this log
-	promised   int64 // while lacking is set: the high watermark from before the loss
-	lacking    int64 // first offset that the log had durably once and cannot give back, -1: it has everything
-	handedOver bool  // leading: handOver has ended, and nothing keeps this replica from resigning
-	recorded   int32 // partition epoch in which Postgres was told the log's directory, -1: not told
-	rebuilt    int32 // leader epoch in which the log was made after an unclean election, -1: none
-	rebuiltEnd int64 // the last rebuild has found the records below in the bucket, and committed; 0: it kept the log
-	suspect    int32 // first leader epoch in which the log may have missed markers, 0 or less: none
-	deposed    bool  // another process is registered as this broker
-	refuted    bool  // following: the leader lacks some of what was committed here, and has yet to say how far it is
+	hw           int64 // high watermark: what is below is committed, and is in this log
+	promised     int64 // while lacking is set: the high watermark from before the loss
+	lacking      int64 // first offset that the log had durably once and cannot give back, -1: it has everything
+	handedOver   bool  // leading: handOver has ended, and nothing keeps this replica from resigning
+	recorded     int32 // partition epoch in which Postgres was told the log's directory, -1: not told
+	rebuilt      int32 // leader epoch in which the log was made after an unclean election, -1: none
+	rebuiltEnd   int64 // the last rebuild has found the records below in the bucket, and committed; 0: it kept the log
+	partialIn    int32 // the last leader epoch in which a partial log was led, -1: none
+	isLogPartial bool  // the log lacks the first records of its tail
+	suspect      int32 // first leader epoch in which the log may have missed markers, 0 or less: none
+	deposed      bool  // another process is registered as this broker
+	refuted      bool  // following: the leader lacks some of what was committed here, and has yet to say how far it is
 }
 
 // A machine decides what one replica does: when it leads and in which epoch, whom it follows, where
@@ -88,7 +94,7 @@ type machine struct {
 // newMachine returns the role of a replica on broker self whose log is not open yet.
 func newMachine(self metadata.BrokerID) machine {
 	return machine{self: self, state: state{role: role{epoch: -1, leader: metadata.NoBroker}, lacking: -1, recorded: -1,
-		rebuilt: -1}}
+		rebuilt: -1, partialIn: -1}}
 }
 
 // facts are what is true outside of the machine when something happens.
@@ -153,16 +159,18 @@ type (
 		epochs   []commitlog.EpochEntry
 		snapshot []byte
 
-		final  *int64 // see rebuilt.End
-		filled bool   // likewise
+		final     *int64 // see rebuilt.End
+		isPartial bool   // likewise
+		filled    bool   // likewise
 
 		logStart, localStart int64
 		own                  []commitlog.EpochEntry
 	}
 	// tailEvent says that the empty log is about to get the records of tail objects, while readBucket runs.
 	tailEvent struct {
-		epoch int32
-		start rebuilt.State
+		epoch     int32
+		start     rebuilt.State
+		isPartial bool
 	}
 
 	// ledEvent answers lead. refused: the log has records of a later epoch than p's, the latest
@@ -176,11 +184,13 @@ type (
 	// or not at all.
 	cutEvent   struct{ failed bool }
 	beganEvent struct {
-		at     int64
-		toLead bool
-		toFill bool
-		final  *int64
-		failed bool
+		at        int64
+		toLead    bool
+		toFill    bool
+		discarded bool
+		isPartial bool
+		final     *int64
+		failed    bool
 	}
 
 	// divergedEvent is a leader's answer that histories part: there the leader epoch told.Epoch
@@ -228,12 +238,14 @@ type (
 	truncate struct{ to int64 }
 	// restart throws the log away and begins an empty one at offset at: beganEvent.
 	restart struct {
-		at       int64
-		epochs   []commitlog.EpochEntry
-		snapshot []byte
-		toLead   bool   // it ends below its log start, and is to be led: it keeps its leader epochs
-		toFill   bool   // a tail follows, and then a bucketEvent
-		final    *int64 // of the bucketEvent that has asked for it
+		at        int64
+		epochs    []commitlog.EpochEntry
+		snapshot  []byte
+		toLead    bool   // it ends below its log start, and is to be led: it keeps its leader epochs
+		toFill    bool   // a tail follows, and then a bucketEvent
+		isPartial bool   // see commitlog.Log.ResetPartial
+		discard   bool   // the log is partial, and the machine proceeds without it
+		final     *int64 // of the bucketEvent that has asked for it
 	}
 	// save has the disk remember the high watermark (machine.mark), before the log grows.
 	save struct{}
@@ -241,7 +253,8 @@ type (
 
 // began returns the answer to e.
 func (e restart) began(failed bool) beganEvent {
-	return beganEvent{at: e.at, toLead: e.toLead, toFill: e.toFill, final: e.final, failed: failed}
+	return beganEvent{at: e.at, toLead: e.toLead, toFill: e.toFill, discarded: e.discard, final: e.final,
+		isPartial: e.isPartial, failed: failed}
 }
 
 func (e lead) on(l editor) event     { return l.lead(e) }
@@ -268,6 +281,7 @@ type runner interface {
 	raiseEpoch(raiseEpoch) event
 	readBucket(readBucket) event
 	reportRebuilt(reportRebuilt) event
+	completeLog(completeLog) event
 	readState(readState) event
 	endOrphans(endOrphans) event
 }

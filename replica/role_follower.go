@@ -83,6 +83,7 @@ func (e beganEvent) step(m *machine, now time.Time) {
 		m.edit(save{})
 	}
 	m.hw = e.at
+	m.isLogPartial = e.isPartial
 
 	switch m.mode {
 	case modeRebuilding:
@@ -92,7 +93,7 @@ func (e beganEvent) step(m *machine, now time.Time) {
 	case modeBootstrapping:
 		m.mode = modeFollowing
 	}
-	if e.toLead {
+	if e.toLead || e.discarded {
 		m.proceed(now)
 	}
 }

@@ -78,6 +78,12 @@ func (m *machine) proceed(now time.Time) {
 		return // it failed meanwhile
 	}
 
+	// Only completeLog keeps a partial log, and no other errand runs beside that.
+	if m.isLogPartial {
+		m.discardPartial()
+		return
+	}
+
 	// Another broker leads, and this replica has not taken that up yet.
 	if p.Leader != m.self && (m.leads() || m.epoch != p.LeaderEpoch || m.leader != p.Leader) {
 		m.run(unfollow{})
@@ -123,6 +129,10 @@ func (m *machine) proceedToFollow(p *metadata.Partition) {
 func (m *machine) proceedToLead(p *metadata.Partition, now time.Time) {
 	switch {
 	case m.deposed:
+	case m.partialIn == p.LeaderEpoch && m.rebuilt != p.LeaderEpoch:
+		// This epoch has shipped records that the log does not have any more. Another takeover gets them.
+		m.become(role{mode: modeRebuilding, epoch: p.LeaderEpoch, leader: metadata.NoBroker})
+		m.run(reportLost{p.LeaderEpoch})
 	case p.Recovery == metadata.Recovering && m.rebuilt != p.LeaderEpoch:
 		// What an older epoch still led must take no record while its log is thrown away.
 		m.become(role{mode: modeRebuilding, epoch: p.LeaderEpoch, leader: metadata.NoBroker})
@@ -142,6 +152,7 @@ func (m *machine) proceedToLead(p *metadata.Partition, now time.Time) {
 		// A power cut took the log's end. Nobody would see what is appended below the log start.
 		m.edit(restart{at: p.LogStartOffset, toLead: true})
 	case m.leads() && m.epoch == p.LeaderEpoch:
+		m.isPartial = false
 		m.alone = len(p.Replicas) == 1
 		m.followers.adopt(p, now)
 		m.raise(m.facts, now)
@@ -182,7 +193,7 @@ func (e ledEvent) step(m *machine, now time.Time) {
 		since = m.since
 	}
 	m.become(role{mode: modeLeading, epoch: e.p.LeaderEpoch, leader: m.self, alone: len(e.p.Replicas) == 1,
-		epochStart: m.facts.end, since: since})
+		epochStart: m.facts.end, since: since, isPartial: m.isLogPartial})
 
 	m.followers = newInSync(e.p, m.self, m.facts.end, now)
 	if m.lacking >= 0 { // no other replica has the missing records: what this log has is all there is
@@ -190,6 +201,9 @@ func (e ledEvent) step(m *machine, now time.Time) {
 		m.edit(save{})
 	}
 	m.raise(m.facts, now)
+	if m.isPartial {
+		m.run(completeLog{e.p.LeaderEpoch, m.facts.end})
+	}
 }
 
 func (e bucketEvent) step(m *machine, now time.Time) {
@@ -200,7 +214,7 @@ func (e bucketEvent) step(m *machine, now time.Time) {
 
 	// If the bucket has lost its last segments, no offset below these is given out again.
 	end := max(e.end, p.LogStartOffset, p.CompactedOffset)
-	if !e.goesOnFrom(end, m.facts.end) {
+	if !e.goesOnFrom(end, m.facts.end) || m.isLogPartial && !e.isPartial {
 		m.rebuiltEnd = end
 		m.edit(restart{at: end, epochs: e.epochs, snapshot: e.snapshot, final: e.final})
 		return
@@ -213,12 +227,18 @@ func (e bucketEvent) step(m *machine, now time.Time) {
 		m.raiseTo(*e.final)
 		m.rebuiltEnd = m.hw
 	}
+	if m.isLogPartial {
+		m.leadPartial(p)
+		return
+	}
 	m.edit(save{})
 	m.run(reportRebuilt{e.epoch, m.facts.end, reaches(m.facts.end, e.final)})
 }
 
 func (e tailEvent) step(m *machine, _ time.Time) {
-	m.edit(restart{at: e.start.Offset, epochs: e.start.Epochs, snapshot: e.start.Producers, toFill: true})
+	m.isLogPartial = m.isLogPartial || e.isPartial
+	m.edit(restart{at: e.start.Offset, epochs: e.start.Epochs, snapshot: e.start.Producers, toFill: true,
+		isPartial: e.isPartial})
 }
 
 // reaches reports whether a log that ends at end has all records below a final offset, if there is one.

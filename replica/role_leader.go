@@ -94,7 +94,7 @@ func (m *machine) noteFetch(f facts, id metadata.BrokerID, epoch metadata.Broker
 // propose returns the change of the in-sync replicas that is due. From then on it is under way,
 // until applyISROutcome gets Postgres's answer.
 func (m *machine) propose(f facts, now time.Time) (c metadata.ISRChange, ok bool) {
-	if !m.leads() {
+	if !m.serves() { // the bucket has to stay in the ISR while it alone has some of the records
 		return c, false
 	}
 
@@ -114,7 +114,7 @@ func (m *machine) wantsBucket(f facts) bool {
 
 // isBucketChangeDue reports whether the bucket has to join the ISR or leave it, and Postgres can be asked now.
 func (m *machine) isBucketChangeDue(f facts) bool {
-	return m.leads() && m.followers.pending == nil && m.wantsBucket(f) != m.followers.bucketInSync
+	return m.serves() && m.followers.pending == nil && m.wantsBucket(f) != m.followers.bucketInSync
 }
 
 // applyISROutcome takes in Postgres's answer to a change. refused says that the change has not

@@ -249,4 +249,6 @@ func (p *simProcess) reportRebuilt(e reportRebuilt) event {
 	return rebuiltEvent{e.epoch}
 }
 
+func (p *simProcess) completeLog(e completeLog) event { return completedEvent{e, false} }
+
 func (p *simProcess) readState(e readState) event { return stateEvent{epoch: e.epoch, at: e.at} }

@@ -185,9 +185,13 @@ func (h *hand) restart(e restart) event {
 		epochs = l.Epochs()
 	}
 
-	h.err = l.Reset(e.at, epochs, e.snapshot)
+	reset := l.Reset
+	if e.isPartial {
+		reset = l.ResetPartial
+	}
+	h.err = reset(e.at, epochs, e.snapshot)
 	if h.err == nil {
-		if p.role.Load().mode != modeRebuilding && !e.toLead {
+		if p.role.Load().mode != modeRebuilding && !e.toLead && !e.discard {
 			p.manager.metrics.bootstraps.Inc()
 		}
 		p.manager.cfg.Logger.Info("a log begins anew", "topic", p.topic, "partition", p.key.Partition, "offset", e.at,

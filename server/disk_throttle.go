@@ -22,7 +22,8 @@ func (s *Server) chargeDisks(parts []ingest.PartitionRequest) (pause time.Durati
 		bytes := 0
 		for i := range parts {
 			p, err := s.cfg.Partitions.Partition(parts[i].TopicPartition)
-			if err == nil && parts[i].Refused == nil && p.Leading() && p.Log().Dir() == d && p.Config().Offloads() {
+			if err == nil && parts[i].Refused == nil && p.TakesWrites() &&
+				p.Log().Dir() == d && p.Config().Offloads() {
 				bytes += len(parts[i].Records)
 			}
 		}

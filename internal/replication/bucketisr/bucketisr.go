@@ -23,6 +23,9 @@ func Elect(p *metadata.Partition, brokers map[metadata.BrokerID]*metadata.Broker
 	next := &metadata.Partition{TopicPartition: p.TopicPartition, LeaderEpoch: p.LeaderEpoch + 1,
 		PartitionEpoch: p.PartitionEpoch + 1, Recovery: metadata.Recovering, LogStartOffset: p.LogStartOffset,
 		BucketInSync: p.BucketInSync}
+	if p.Leader != metadata.NoBroker {
+		next.LeaderEpoch++ // as if it had gone offline first, for LastLed
+	}
 	for i, id := range p.Replicas {
 		if !slices.Contains(p.Removing, id) { // a reassignment has nothing left to copy from
 			next.Replicas, next.Dirs = append(next.Replicas, id), append(next.Dirs, p.Dirs[i])
@@ -48,6 +51,9 @@ func Elect(p *metadata.Partition, brokers map[metadata.BrokerID]*metadata.Broker
 	next.ISR = []metadata.BrokerID{next.Leader}
 	return next
 }
+
+// LastLed returns the last leader epoch that may have had a leader before a takeover's.
+func LastLed(takeoverEpoch int32) int32 { return takeoverEpoch - 2 }
 
 // assign gives replica i of p to b. It keeps the directory only if b has that.
 func assign(p *metadata.Partition, i int, b *metadata.Broker) {

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"varve/internal/base/jobs"
+	"varve/internal/replication/rebuilt"
 	"varve/metadata"
 )
 
@@ -36,4 +37,6 @@ type Replica interface {
 	// RebuiltEnd returns up to where that rebuild has found committed records in the bucket. It is 0 if the rebuild has
 	// kept the local log, of which the bucket may lack any part.
 	RebuiltEnd() int64
+	// State returns the state at the end of a led log. ok is false if no takeover would use it, or if it is large.
+	State() (_ rebuilt.State, ok bool)
 }

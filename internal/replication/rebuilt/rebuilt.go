@@ -20,6 +20,10 @@ type State struct {
 // A Tail is the records of a partition that only tail objects have.
 type Tail struct {
 	Start State
+	// IsPartial says that the records before Start come later, as the Earlier of another Tail.
+	IsPartial bool
+	// Earlier is set for a partial log, instead of the other fields. It yields what that lacks, the newest first.
+	Earlier iter.Seq2[commitlog.Earlier, error]
 	// Batches yields whole batches in order, or an error as the last value. Each is valid until the next.
 	Batches iter.Seq2[[]byte, error]
 }
@@ -38,6 +42,8 @@ type End struct {
 	Final *int64
 	// Filled says that a FillFunc has taken the tail. The log then reaches Final.
 	Filled bool
+	// IsPartial says that it was a Tail with IsPartial. The next rebuild in this leader epoch brings the rest.
+	IsPartial bool
 }
 
 // A SegmentEnd says where the segments of a partition end.

@@ -179,3 +179,14 @@ func (s *Store) TakeoverEpochs(ctx context.Context) (all map[metadata.TopicParti
 	})
 	return all, err
 }
+
+// Takeovers returns the leader epochs of the partitions that leader rebuilds because TakeOver or Resign has elected it.
+func (s *Store) Takeovers(ctx context.Context, leader metadata.BrokerID) (all map[metadata.TopicPartition]int32,
+	err error) {
+	err = s.db.Query(ctx, db.BrokerOp("read running takeovers"), func(ctx context.Context, q db.Querier) error {
+		all, err = byPartition[int32](ctx, q, `SELECT topic_id, partition, leader_epoch FROM partition
+			WHERE leader = $1 AND takeover_epoch = leader_epoch AND recovery = $2`, leader, metadata.Recovering)
+		return err
+	})
+	return all, err
+}

@@ -394,6 +394,8 @@ func (j *erasureJob) erasePartition(ctx context.Context, part metadata.ErasurePa
 		return nil
 	case err != nil:
 		return fmt.Errorf("its log is not open: %w", err)
+	case p.Log().IsPartial():
+		return errors.New("its log has yet to get its first records from the bucket")
 	case part.End < 0:
 		return errors.New("its leader has yet to say where the log ends")
 	case endInLog(part, p.Log().Epochs()) < part.End:

@@ -27,7 +27,7 @@ func (p *pass) offer(ctx context.Context, t *replay.Target, tail rebuilt.Tail) e
 
 	o := offer{tail: tail, result: make(chan error, 1)}
 	select {
-	case p.due[t.TopicPartition].offers <- o:
+	case p.attemptOf(t.TopicPartition).offers <- o:
 	case <-time.After(offerTimeout):
 		return rebuilt.ErrDeclined
 	case <-ctx.Done():

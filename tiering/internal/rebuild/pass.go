@@ -3,6 +3,7 @@ package rebuild
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"sync"
 
@@ -14,6 +15,7 @@ import (
 	"varve/tiering/internal/manifest"
 	"varve/tiering/internal/replay"
 	"varve/tiering/internal/segment"
+	"varve/tiering/internal/tail"
 	"varve/tiering/internal/tier"
 )
 
@@ -27,6 +29,7 @@ type pass struct {
 	due   map[metadata.TopicPartition]*attempt
 
 	// These do not change once the batches run.
+	ranking  replay.Ranking
 	rank     int  // of this incarnation
 	isFenced bool // see fence
 	survey   *replay.Survey
@@ -39,6 +42,7 @@ type member struct {
 	live    []metadata.RemoteSegment // the last ones
 	start   int64                    // the lowest offset that it takes from the tail
 	objects int                      // how many it needs
+	state   *tail.State              // from which it goes on; nil: from its segments
 }
 
 // run finishes all attempts, unless it returns an error.
@@ -49,7 +53,22 @@ func (p *pass) run(ctx context.Context) error {
 	if err := p.readSegmentEnds(ctx); err != nil {
 		return err
 	}
-	if err := p.list(ctx); err != nil {
+	if err := p.raiseFence(ctx); err != nil {
+		return err
+	}
+
+	err := p.resume(ctx)
+	if err != nil && ctx.Err() == nil {
+		p.Log.Info("a takeover reads all records before it takes writes", "reason", err)
+	}
+	maps.DeleteFunc(p.due, func(_ metadata.TopicPartition, a *attempt) bool { return a.isDone() })
+	if len(p.due) == 0 {
+		return nil
+	}
+
+	isDue := func(tp metadata.TopicPartition) bool { return p.due[tp] != nil }
+	p.survey, err = replay.NewSurvey(ctx, p.replayConfig(isDue))
+	if err != nil {
 		return err
 	}
 	batches, err := p.batches(ctx, p.members(ctx))
@@ -70,29 +89,29 @@ func (p *pass) run(ctx context.Context) error {
 	return nil
 }
 
-// list finds out what the bucket has behind the fence.
-func (p *pass) list(ctx context.Context) error {
-	rank, err := p.Config.Incarnations(ctx)
+// raiseFence has to come before any listing of the tail.
+func (p *pass) raiseFence(ctx context.Context) (err error) {
+	p.ranking, err = p.Config.Incarnations(ctx)
 	if err != nil {
 		return err
 	}
-	p.rank, _ = rank(p.Config.Owner.Restore)
-	if p.isFenced, err = p.fence(ctx, p.image); err != nil {
-		return err
-	}
+	p.rank, _ = p.ranking(p.Config.Owner.Restore)
 
-	dir, _ := p.scratchDir()
-	p.survey, err = replay.NewSurvey(ctx, replay.Config{Bucket: p.Config.Bucket, Cluster: p.Config.ClusterID,
-		Rank: rank, Memory: p.Config.TailMemory, Spill: spill.InDir(dir, p.Log),
-		Segments: p.Config.Manifest, Restores: p.Store, Suspect: p.Catalog.Suspects.Add,
-		Wanted: func(tp metadata.TopicPartition) bool { return p.due[tp] != nil },
-		Progress: func(step string, done, total int) {
-			p.Log.Info("recovering records from tail objects", "step", fmt.Sprintf("%s: %d of %d", step, done, total))
-		}})
+	p.isFenced, err = p.fence(ctx, p.image)
 	if err == nil && p.isFenced && p.ReportedEnds != nil {
 		p.reported, err = p.ReportedEnds(ctx)
 	}
 	return err
+}
+
+func (p *pass) replayConfig(wanted func(metadata.TopicPartition) bool) replay.Config {
+	dir, _ := p.scratchDir()
+	return replay.Config{Bucket: p.Config.Bucket, Cluster: p.Config.ClusterID,
+		Rank: p.ranking, Memory: p.Config.TailMemory, Spill: spill.InDir(dir, p.Log),
+		Segments: p.Config.Manifest, Restores: p.Store, Suspect: p.Catalog.Suspects.Add, Wanted: wanted,
+		Progress: func(step string, done, total int) {
+			p.Log.Info("recovering records from tail objects", "step", fmt.Sprintf("%s: %d of %d", step, done, total))
+		}}
 }
 
 // members returns the due partitions. It finishes those whose segments it cannot look up.
@@ -193,23 +212,13 @@ func (p *pass) replayBatch(ctx context.Context, batch []*member) error {
 		return err
 	}
 
-	bytes, err := replay.ScratchBytes(index, targets)
-	if err != nil {
-		return err
-	}
-	room, err := p.takeRoom(targets, bytes)
+	room, err := p.takeRoom(index, targets)
 	if err != nil {
 		return err
 	}
 	defer room.Release()
 
-	options := replay.Leading(room.dir, room.Reservation, p.publish, p.release)
-	if room.hasLogs {
-		options = replay.Filling(options, func(t *replay.Target, tail rebuilt.Tail) error {
-			return p.offer(ctx, t, tail)
-		})
-	}
-	err = index.Replay(ctx, room.targets, options)
+	err = index.Replay(ctx, room.targets, p.options(ctx, room, p.publish, p.release))
 	for _, key := range index.Damaged() {
 		p.Log.Warn("a tail object is damaged", "key", key, "hint", "partitions are rebuilt without its records")
 	}
@@ -217,6 +226,16 @@ func (p *pass) replayBatch(ctx context.Context, batch []*member) error {
 		return errPostponed
 	}
 	return err
+}
+
+// options returns those of a replay in room.
+func (p *pass) options(ctx context.Context, room room,
+	publish func(context.Context, *replay.Target, *segment.Built) error, release func(*replay.Target)) replay.Options {
+	o := replay.Leading(room.dir, room.Reservation, publish, release)
+	if !room.hasLogs {
+		return o
+	}
+	return replay.Filling(o, func(t *replay.Target, tail rebuilt.Tail) error { return p.offer(ctx, t, tail) })
 }
 
 // targets returns the members that have a tail, and finishes the others.
@@ -256,6 +275,12 @@ func (p *pass) target(ctx context.Context, m *member, index *replay.Index) (*rep
 
 	t.Local = p.localLog(tp)
 	t.FinalOffset = m.final
+	if m.below > 0 {
+		t.Below, t.FinalOffset = m.below, &m.below // the partial log has the rest, with its markers
+	}
+	if m.state != nil && m.state.Offset > manifest.TieredEnd(m.live) {
+		t.Resume = &rebuilt.State{Offset: m.state.Offset, Producers: m.state.Producers}
+	}
 	t.Base = m.knownState()
 	if t.Base != nil {
 		t.LoadLive = func(ctx context.Context) ([]metadata.RemoteSegment, error) { return p.Catalog.LoadLast(ctx, tp) }
@@ -263,13 +288,13 @@ func (p *pass) target(ctx context.Context, m *member, index *replay.Index) (*rep
 	return t, nil
 }
 
-// localLog returns nil unless a disk here has records of tp.
+// localLog returns nil unless a disk here has records of tp. Those of a partial log do not count.
 func (r *tailReplayer) localLog(tp metadata.TopicPartition) *replay.LocalLog {
 	if r.Config.Partitions == nil {
 		return nil
 	}
 	local, err := r.Config.Partitions.Partition(tp)
-	if err != nil || local.Log().Size() == 0 {
+	if err != nil || local.Log().Size() == 0 || local.Log().IsPartial() {
 		return nil
 	}
 	return &replay.LocalLog{Epochs: local.Log().Epochs(), End: local.Log().End()}
@@ -292,7 +317,7 @@ func (p *pass) release(t *replay.Target) {
 		p.logResult(t)
 	}
 
-	a := p.due[t.TopicPartition]
+	a := p.attemptOf(t.TopicPartition)
 	if t.Filled {
 		a.filled = &rebuilt.End{State: rebuilt.State{Offset: t.End}, Final: t.FinalOffset, Filled: true}
 	}

@@ -17,8 +17,13 @@ type room struct {
 }
 
 // takeRoom reserves room for at least one target. It leaves half of the disk to other batches, and to the partitions
-// that are served meanwhile. bytes is what each target needs.
-func (r *tailReplayer) takeRoom(targets []*replay.Target, bytes map[*replay.Target]int64) (room, error) {
+// that are served meanwhile.
+func (r *tailReplayer) takeRoom(index *replay.Index, targets []*replay.Target) (room, error) {
+	bytes, err := replay.ScratchBytes(index, targets)
+	if err != nil {
+		return room{}, err
+	}
+
 	dir, available := r.scratchDir()
 	targets = fit(targets, bytes, available/2)
 

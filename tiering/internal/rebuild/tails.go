@@ -37,6 +37,7 @@ type tailReplayer struct {
 type attempt struct {
 	metadata.TopicPartition
 	epoch int32
+	below int64 // where a partial log begins, whose earlier records are due; 0: the log has none
 
 	offers chan offer
 	once   sync.Once
@@ -51,6 +52,10 @@ type attempt struct {
 	isUsed atomic.Bool // a caller has got these, which may be out of date for the next
 }
 
+func newAttempt(tp metadata.TopicPartition, epoch int32) *attempt {
+	return &attempt{TopicPartition: tp, epoch: epoch, offers: make(chan offer), done: make(chan struct{})}
+}
+
 // finish releases the partition. Only the first call counts.
 func (a *attempt) finish(err error) {
 	a.once.Do(func() {
@@ -59,10 +64,12 @@ func (a *attempt) finish(err error) {
 	})
 }
 
-func (a *attempt) hasFailed() bool {
+func (a *attempt) hasFailed() bool { return a.isDone() && a.err != nil }
+
+func (a *attempt) isDone() bool {
 	select {
 	case <-a.done:
-		return a.err != nil
+		return true
 	default:
 		return false
 	}
@@ -102,20 +109,26 @@ func (r *tailReplayer) replay(ctx context.Context, tp metadata.TopicPartition, f
 		case !a.isUsed.Swap(true):
 			return a, nil
 		case a.filled != nil: // the log that has taken the tail may be gone
-			r.forget(a)
+			r.forget(tp)
 		default:
 			return nil, nil
 		}
 	}
 }
 
-// forget has the next request for the partition of a read the tail again.
-func (r *tailReplayer) forget(a *attempt) {
+// forget has the next request for tp read the tail again, if its last attempt has finished.
+func (r *tailReplayer) forget(tp metadata.TopicPartition) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.mu.attempts[a.TopicPartition] == a {
-		delete(r.mu.attempts, a.TopicPartition)
+	last := r.mu.attempts[tp]
+	if last == nil || !last.isDone() {
+		return
 	}
+
+	failed := newAttempt(tp, last.epoch)
+	failed.below = last.below
+	failed.finish(errTailDue)
+	r.mu.attempts[tp] = failed
 }
 
 // request returns an attempt for tp that has not failed yet, or nil if this broker does not rebuild it.
@@ -135,12 +148,14 @@ func (r *tailReplayer) request(ctx context.Context, tp metadata.TopicPartition) 
 
 // enqueue adds an attempt for p, unless one is under way or has succeeded. REQUIRES: mu.
 func (r *tailReplayer) enqueue(p *metadata.Partition) (added bool) {
-	if a := r.mu.attempts[p.TopicPartition]; a != nil && a.epoch == p.LeaderEpoch && !a.hasFailed() {
-		return false
+	a := newAttempt(p.TopicPartition, p.LeaderEpoch)
+	if last := r.mu.attempts[p.TopicPartition]; last != nil && last.epoch == p.LeaderEpoch {
+		if !last.hasFailed() {
+			return false
+		}
+		a.below = last.below
 	}
 
-	a := &attempt{TopicPartition: p.TopicPartition, epoch: p.LeaderEpoch, offers: make(chan offer),
-		done: make(chan struct{})}
 	r.mu.attempts[p.TopicPartition] = a
 	r.mu.queued = append(r.mu.queued, a)
 	return true
@@ -154,7 +169,7 @@ func (r *tailReplayer) runPass(ctx context.Context) {
 	im, due := r.takeDue()
 	p := &pass{tailReplayer: r, image: im, due: due}
 	err := p.run(ctx)
-	for _, a := range due {
+	for _, a := range p.due {
 		a.finish(err)
 	}
 }
@@ -208,9 +223,7 @@ func (r *tailReplayer) checkLeftOut(ctx context.Context, tp metadata.TopicPartit
 	}
 
 	r.leftOut.Delete(tp)
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	delete(r.mu.attempts, tp)
+	r.forget(tp)
 	return errTailDue
 }
 

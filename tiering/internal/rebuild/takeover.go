@@ -26,11 +26,12 @@ func (r *tailReplayer) fence(ctx context.Context, im *metadata.Image) (isFenced 
 }
 
 // storeFinalOffsets gives a final offset to each member that has the bucket in its ISR. Behind the fence, index has all
-// its acknowledged records, unless the bucket has lost objects. The offset is what shows that.
+// its acknowledged records, unless the bucket has lost objects. The offset is what shows that. A partial log has
+// its own already, and the index would also show what that has committed since.
 func (p *pass) storeFinalOffsets(ctx context.Context, batch []*member, index *replay.Index) error {
 	ends := map[metadata.TopicPartition]int64{}
 	for _, m := range batch {
-		if tp := m.TopicPartition; p.isFenced && p.image.Partition(tp).BucketInSync {
+		if tp := m.TopicPartition; p.isFenced && p.image.Partition(tp).BucketInSync && m.below == 0 {
 			ends[tp] = replay.CommittedEnd(index, tp, p.rank, p.reported[tp].End, p.reported[tp].LeaderEpoch)
 		}
 	}

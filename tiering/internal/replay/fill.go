@@ -1,8 +1,11 @@
 package replay
 
 import (
+	"bufio"
 	"iter"
+	"slices"
 
+	"varve/commitlog"
 	"varve/commitlog/record"
 	"varve/internal/replication/rebuilt"
 	"varve/tiering/internal/segment"
@@ -18,16 +21,54 @@ const fillBytes = 256 << 10
 func (p *partition) mayFill() bool {
 	isWhole := p.FinalOffset != nil && p.End >= *p.FinalOffset
 	isCopy := p.Compacted || len(p.Live) > 0 && p.Live[len(p.Live)-1].IsOfCopy()
-	return isWhole && len(p.extents) > 0 && !isCopy && !p.hasEarlierIncarnation
+	hasRecords := len(p.extents) > 0 || p.Resume != nil
+	return isWhole && hasRecords && !isCopy && !p.hasEarlierIncarnation
 }
 
 // fill offers the extents of p to its local log, and sets Target.Filled if that takes them.
 func (p *partition) fill(scratch *spool, take func(*Target, rebuilt.Tail) error) {
-	epochs := prependEpochs(p.before().Epochs, p.log.history())
-	start := rebuilt.State{Offset: p.extents[0].base, Producers: p.before().Producers}
-	start.Epochs = segment.EpochsBelow(epochs, start.Offset)
-	err := take(p.Target, rebuilt.Tail{Start: start, Batches: scratch.batches(p.extents)})
-	p.Filled = err == nil
+	tail := rebuilt.Tail{Earlier: p.earlier(scratch)}
+	if p.Below == 0 {
+		tail = rebuilt.Tail{Start: p.start(), IsPartial: p.Resume != nil, Batches: scratch.batches(p.extents)}
+	}
+	p.Filled = take(p.Target, tail) == nil
+}
+
+// start returns the state with which a log begins that gets the extents of p.
+func (p *partition) start() rebuilt.State {
+	offset := p.From
+	if len(p.extents) > 0 {
+		offset = p.extents[0].base
+	}
+	epochs := segment.EpochsBelow(prependEpochs(p.before().Epochs, p.log.history()), offset)
+	return rebuilt.State{Offset: offset, Epochs: epochs, Producers: p.before().Producers}
+}
+
+// earlier is rebuilt.Tail.Earlier for the extents of p.
+func (p *partition) earlier(scratch *spool) iter.Seq2[commitlog.Earlier, error] {
+	return func(yield func(commitlog.Earlier, error) bool) {
+		var all []commitlog.Earlier
+		producers := p.before().Producers
+		for _, some := range splitExtents(p.extents) {
+			log := scratch.join(some)
+			x, err := commitlog.MakeIndexes(log, log.Size(), some[0].base, producers, indexInterval)
+			if err != nil {
+				yield(commitlog.Earlier{}, err)
+				return
+			}
+			all = append(all, commitlog.Earlier{BaseOffset: some[0].base, EndOffset: some[len(some)-1].end,
+				Log: log, Bytes: log.Size(), TxnIndex: x.TxnIndex, ProducerSnapshot: x.ProducerSnapshot,
+				FirstSnapshot: producers})
+			producers = x.ProducerSnapshot
+		}
+
+		for _, e := range slices.Backward(all) {
+			e.Log = bufio.NewReaderSize(e.Log, int(min(e.Bytes, fillBytes)))
+			if !yield(e, nil) {
+				return
+			}
+		}
+	}
 }
 
 // batches is rebuilt.Tail.Batches for extents.

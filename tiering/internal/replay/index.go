@@ -58,6 +58,10 @@ type Index struct {
 	writers []*writer
 	slices  *spill.Table // by the number of their log
 
+	// These are set by ReadRecent.
+	states map[metadata.TopicPartition]*tail.State
+	firsts map[tail.Stream]int64 // the first sequences that were listed
+
 	missesObject bool // a listed one was gone or damaged
 }
 
@@ -107,12 +111,12 @@ type shippedLog struct {
 // ReadIndex lists the tail objects and reads their directories. It fails if the store does not respond,
 // but not for damage.
 func ReadIndex(ctx context.Context, cfg Config) (*Index, error) {
-	current, err := listCurrent(ctx, cfg)
+	objects, err := listCurrent(ctx, cfg)
 	if err != nil {
 		return nil, err
 	}
 	x := newIndex(cfg)
-	return x, x.loadAll(ctx, current)
+	return x, x.loadAll(ctx, objects)
 }
 
 func newIndex(cfg Config) *Index {
@@ -121,21 +125,24 @@ func newIndex(cfg Config) *Index {
 }
 
 // listCurrent returns the objects that count, by stream and sequence.
-func listCurrent(ctx context.Context, cfg Config) (current []tail.Info, err error) {
+func listCurrent(ctx context.Context, cfg Config) ([]tail.Info, error) {
 	var listed []tail.Info
-	err = retry(ctx, func() (err error) {
+	err := retry(ctx, func() (err error) {
 		listed, err = tail.ListAndProbe(ctx, cfg.Bucket)
 		return err
 	})
+	return current(cfg, listed), err
+}
 
-	// An earlier revision may have erased keys.
+// current returns those of listed that count. An earlier revision may have erased keys.
+func current(cfg Config, listed []tail.Info) (some []tail.Info) {
 	for i, at := range listed {
 		replaced := i+1 < len(listed) && listed[i+1].Stream == at.Stream && listed[i+1].Sequence == at.Sequence
 		if _, ok := cfg.Rank(at.Incarnation); ok && !replaced {
-			current = append(current, at)
+			some = append(some, at)
 		}
 	}
-	return current, err
+	return some
 }
 
 func readDirectory(ctx context.Context, b objstore.Bucket, at tail.Info) (o *tail.Object, err error) {
@@ -211,6 +218,7 @@ func (x *Index) add(at tail.Info, o *tail.Object) {
 		x.addTopic(tail.Topic{ID: id, Name: metadata.DeletedPrefix + id.String()}, Version{rank, o.MetadataVersion})
 	}
 
+	x.addStates(at, rank, o.Summary)
 	x.addToStream(at, o)
 	in := &object{at, uint32(len(x.objects))}
 	x.objects = append(x.objects, in)
@@ -219,11 +227,7 @@ func (x *Index) add(at tail.Info, o *tail.Object) {
 		if x.cfg.Wanted != nil && !x.cfg.Wanted(s.Key()) {
 			continue
 		}
-		l := x.logs[s.Key()]
-		if l == nil {
-			l = &shippedLog{number: uint32(len(x.logs))}
-			x.logs[s.Key()] = l
-		}
+		l := x.logOf(s.Key())
 		leader := x.addLeader(l, rank, s)
 		if !slices.Contains(leader.streams, at.Stream) {
 			leader.streams = append(leader.streams, at.Stream)
@@ -235,6 +239,14 @@ func (x *Index) add(at tail.Info, o *tail.Object) {
 			row.addTo(x.slices, l.number)
 		}
 	}
+}
+
+// logOf returns the log of tp, which it adds unless it exists. REQUIRES: mu.
+func (x *Index) logOf(tp metadata.TopicPartition) *shippedLog {
+	if x.logs[tp] == nil {
+		x.logs[tp] = &shippedLog{number: uint32(len(x.logs))}
+	}
+	return x.logs[tp]
 }
 
 func (x *Index) addTopic(stated tail.Topic, v Version) {

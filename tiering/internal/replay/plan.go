@@ -82,8 +82,39 @@ func (l *shippedLog) choose(from int64) (pieces []piece, end, shipped int64) {
 
 // plan chooses the pieces of p from the slices that are not known to be unusable, and fills in its Result.
 func (p *partition) plan() {
+	switch {
+	case p.Resume != nil:
+		p.planResumed()
+	case p.Below > 0:
+		p.planWhole()
+		p.cutAt(p.Below)
+	default:
+		p.planWhole()
+	}
+}
+
+// planResumed is plan for the records behind a state.
+func (p *partition) planResumed() {
+	p.From = p.Resume.Offset
+	p.pieces, p.End, p.Shipped = p.log.choose(p.From)
+	if !p.continuesBase() {
+		p.pieces, p.End = nil, -1
+	}
+}
+
+// cutAt leaves out the records from offset on, which is where a batch begins.
+func (p *partition) cutAt(offset int64) {
+	p.pieces = slices.DeleteFunc(p.pieces, func(piece piece) bool { return piece.from >= offset })
+	if n := len(p.pieces); n > 0 {
+		p.pieces[n-1].to = min(p.pieces[n-1].to, offset)
+	}
+	p.End, p.Shipped = min(p.End, offset), min(p.Shipped, offset)
+}
+
+// planWhole is plan for all of the tail.
+func (p *partition) planWhole() {
 	last, tiered := p.log.leaders[0], p.tieredEnd()
-	p.From, p.RaisedStart = max(tiered, p.LogStart), 0
+	p.From, p.RaisedStart = p.firstWanted(), 0
 	if p.Headless && len(p.Live) == 0 {
 		p.From = max(p.From, p.log.firstOffset())
 	}

@@ -22,6 +22,9 @@ const (
 
 // before returns the state where the pieces of p begin. Behind removed records, none is known.
 func (p *partition) before() *manifest.EndState {
+	if p.Resume != nil {
+		return &manifest.EndState{Epochs: p.base.Epochs, Producers: p.Resume.Producers}
+	}
 	if len(p.extents) > 0 && p.extents[0].base > p.tieredEnd() {
 		return &manifest.EndState{}
 	}
@@ -31,23 +34,31 @@ func (p *partition) before() *manifest.EndState {
 // publish makes segments of the extents of p.
 func (p *partition) publish(ctx context.Context, scratch *spool, o Options) error {
 	producers := p.before().Producers
-	for rest := p.extents; len(rest) > 0; {
-		n, size := 1, rest[0].bytes
-		for ; n < len(rest) && size+rest[n].bytes <= segmentBytes && rest[n].end-rest[0].base < math.MaxInt32; n++ {
-			size += rest[n].bytes
-		}
-		b, err := p.build(scratch, rest[:n], producers)
+	for _, some := range splitExtents(p.extents) {
+		b, err := p.build(scratch, some, producers)
 		if err == nil {
 			err = o.Publish(ctx, p.Target, b)
 		}
 		if err != nil {
 			return fmt.Errorf("%s-%d: making a segment of the tail from offset %d on: %w", p.Topic, p.Partition,
-				rest[0].base, err)
+				some[0].base, err)
 		}
 		p.Segments = append(p.Segments, b.Segment)
-		producers, rest = b.Producers, rest[n:]
+		producers = b.Producers
 	}
 	return nil
+}
+
+// splitExtents returns the extents of each segment.
+func splitExtents(rest []extent) (segments [][]extent) {
+	for len(rest) > 0 {
+		n, size := 1, rest[0].bytes
+		for ; n < len(rest) && size+rest[n].bytes <= segmentBytes && rest[n].end-rest[0].base < math.MaxInt32; n++ {
+			size += rest[n].bytes
+		}
+		segments, rest = append(segments, rest[:n]), rest[n:]
+	}
+	return segments
 }
 
 // build returns the segment of extents. producers is the snapshot before them.

@@ -50,6 +50,10 @@ type Target struct {
 	Base *manifest.EndState
 	// LoadLive is set if Live has only the last segment. It returns as many as Live has otherwise.
 	LoadLive func(context.Context) ([]metadata.RemoteSegment, error)
+	// Resume has the log begin at a state above the segments, as a partial one.
+	Resume *rebuilt.State
+	// Below is where a partial log begins. Only the records before it are wanted. 0: there is none.
+	Below int64
 	// Filled is set by Replay if the records have gone into the local log, and not into segments.
 	Filled bool
 	// StateErr is set by Replay if the tail is left out because objects of the last segments are lost.
@@ -69,7 +73,7 @@ func (x *Index) NewTarget(ctx context.Context, im *metadata.Image, p *metadata.P
 		return nil, err
 	}
 	topic := im.Topics[p.TopicID]
-	if x.starts != nil { // objects that were not read may have later settings
+	if x.starts != nil || x.states != nil { // objects that were not read may have later settings
 		x.topics[topic.ID].Configs = topic.Configs
 	}
 	isCopied := im.FeatureLevel() < feature.BucketCompaction &&
@@ -82,7 +86,7 @@ func (x *Index) NewTarget(ctx context.Context, im *metadata.Image, p *metadata.P
 func ScratchBytes(x *Index, targets []*Target) (map[*Target]int64, error) {
 	bytes := map[*Target]int64{}
 	return bytes, x.withSlices(x.partitionsOf(targets), func(p *partition) error {
-		from := max(p.tieredEnd(), p.LogStart)
+		from := p.firstWanted()
 		pieces, end, _ := p.log.choose(from)
 		if _, longer := p.withRemoved(from, end); longer != nil {
 			pieces = longer
@@ -171,6 +175,14 @@ type partition struct {
 
 	transactional         bool // the extents may have such batches
 	hasEarlierIncarnation bool // some extents are from its objects
+}
+
+// firstWanted returns the first offset that p needs of the tail, unless it gets removed records.
+func (p *partition) firstWanted() int64 {
+	if p.Resume != nil {
+		return p.Resume.Offset
+	}
+	return max(p.tieredEnd(), p.LogStart)
 }
 
 func (p *partition) tieredEnd() int64 { return manifest.TieredEnd(p.Live) }

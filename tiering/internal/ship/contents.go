@@ -147,6 +147,13 @@ func (c *contents) wantsSummary(stopping bool) (wanted, alone bool) {
 	return c.mu.behind+1 >= summaryInterval, false
 }
 
+// untilSummary returns how many objects come before the next one with a summary.
+func (c *contents) untilSummary() int64 {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return summaryInterval - 1 - c.mu.behind
+}
+
 // summary describes the objects so far.
 func (c *contents) summary(now time.Time) *tail.Summary {
 	c.mu.Lock()
@@ -170,6 +177,10 @@ func (c *contents) summary(now time.Time) *tail.Summary {
 // coveredEnd returns up to which offset no takeover needs the tail of p, as far as that is known here. A takeover
 // also replays removed records that have yet to be uploaded.
 func (t *tracker) coveredEnd(p *progress) int64 {
+	if p.Log().IsPartial() { // the records before it are in no segment
+		return 0
+	}
+
 	first := p.Log().LocalStart()
 	if t.UploadsRemoved(p.Config()) {
 		first = max(p.Log().FirstSegment(), t.Removed.Get(p.Key(), p.epoch).Done)
@@ -182,5 +193,7 @@ func (s *stream) summarize(led []*progress) *tail.Summary {
 	for _, p := range led {
 		s.contents.cover(p.Key(), s.coveredEnd(p))
 	}
-	return s.contents.summary(time.Now())
+	summary := s.contents.summary(time.Now())
+	s.addStates(summary)
+	return summary
 }

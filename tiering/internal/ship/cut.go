@@ -125,9 +125,7 @@ func (s *stream) read(d demand, share int64, buf []byte) (slice tail.Slice, err 
 		LogStart: l.LogStart(), Committed: d.highWatermark, Epochs: l.Epochs()}
 
 	covered := min(d.from, s.Coverages.Get(d.Key()).SharedWith(slice.Epochs).To)
-	for len(slice.Epochs) > 1 && slice.Epochs[1].StartOffset < covered {
-		slice.Epochs = slice.Epochs[1:]
-	}
+	slice.Epochs = epochsFrom(slice.Epochs, covered)
 
 	slice.Batches = buf
 	for slice.EndOffset < d.to {

@@ -22,7 +22,7 @@ func (s *Shipper) Backlogs() (all []Backlog) {
 		b := Backlog{Partition: p.Partition, From: s.coveredEnd(p)}
 		b.Age = s.viaBucket.contents.cover(p.Key(), b.From)
 		b.Bytes = p.Log().BytesFrom(b.From)
-		if b.Bytes > 0 {
+		if b.Bytes > 0 && p.Leading() {
 			all = append(all, b)
 		}
 	}
@@ -47,7 +47,7 @@ func (t *tracker) ledNow() (led []*progress) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, p := range t.mu.led {
-		if p.isCurrent() {
+		if p.isCurrent() && p.Leading() {
 			led = append(led, p)
 		}
 	}

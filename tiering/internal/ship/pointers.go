@@ -17,10 +17,8 @@ import (
 )
 
 const (
-	readTimeout = time.Second            // then the follower asks its leader
-	readHedge   = 150 * time.Millisecond // without a response, before a GET is sent again
-	maxGets     = 3                      // for one range
-	maxSkipped  = 1 << 20                // bytes between two slices that share a GET
+	readTimeout = time.Second // then the follower asks its leader
+	maxSkipped  = 1 << 20     // bytes between two slices that share a GET
 )
 
 func pointerTo(key tail.Key, s *tail.Slice) bucketpath.Pointer {
@@ -72,7 +70,7 @@ func (w wanted) end() int64 { return w.Position + w.Bytes }
 
 func readRange(ctx context.Context, b objstore.Bucket, key string, near []wanted) error {
 	at := near[0].Position
-	body, err := hedgedGet(ctx, b, key, at, near[len(near)-1].end()-at)
+	body, err := objstore.Hedging{Bucket: b}.Get(ctx, key, at, near[len(near)-1].end()-at)
 	if err != nil {
 		return err
 	}
@@ -90,38 +88,4 @@ func readRange(ctx context.Context, b objstore.Bucket, key string, near []wanted
 		*w.into, at = batches, w.end()
 	}
 	return nil
-}
-
-// hedgedGet returns the first body that the store begins to send. ctx must end, which closes the others.
-func hedgedGet(ctx context.Context, b objstore.Bucket, key string, offset, length int64) (io.ReadCloser, error) {
-	bodies, failures := make(chan io.ReadCloser), make(chan error, maxGets)
-	get := func() {
-		body, err := b.Get(ctx, key, offset, length)
-		if err != nil {
-			failures <- err
-			return
-		}
-		select {
-		case bodies <- body:
-		case <-ctx.Done():
-			_ = body.Close()
-		}
-	}
-
-	for sent, failed := 0, 0; ; sent++ {
-		if sent < maxGets {
-			go get()
-		}
-		select {
-		case body := <-bodies:
-			return body, nil
-		case err := <-failures:
-			if failed++; failed == maxGets || errors.Is(err, objstore.ErrNotFound) {
-				return nil, err
-			}
-		case <-time.After(readHedge):
-		case <-ctx.Done():
-			return nil, ctx.Err()
-		}
-	}
 }

@@ -7,7 +7,10 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/google/uuid"
+
 	"varve/metadata"
+	"varve/tiering/internal/tail"
 )
 
 // A position says that the bucket has a partition's records below offset, in the history in which the
@@ -27,6 +30,26 @@ const positionsVersion = 1
 
 // hasTopic is a flag. Release 0.4.0 also sets the next one, which means nothing any more.
 const hasTopic byte = 1
+
+// streamPartition marks an entry that is about a stream of the broker, whose id takes the place of the topic's. Its
+// offset is stream.recent. Earlier releases take it for a partition that does not exist.
+const streamPartition = -1
+
+func streamEntry(id uuid.UUID) metadata.TopicPartition {
+	return metadata.TopicPartition{TopicID: id, Partition: streamPartition}
+}
+
+// takeRecent removes the entries of streams from a broker's positions, and returns them. of lacks only their ids.
+func takeRecent(positions map[metadata.TopicPartition]position, of tail.Stream) (firsts []tail.Key) {
+	for entry, p := range positions {
+		if entry.Partition == streamPartition {
+			of.ID = entry.TopicID
+			firsts = append(firsts, tail.Key{Stream: of, Sequence: p.offset})
+			delete(positions, entry)
+		}
+	}
+	return firsts
+}
 
 func comparePartitions(a, b metadata.TopicPartition) int {
 	return cmp.Or(bytes.Compare(a.TopicID[:], b.TopicID[:]), cmp.Compare(a.Partition, b.Partition))

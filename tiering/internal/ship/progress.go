@@ -45,7 +45,7 @@ type progress struct {
 	}
 }
 
-func (p *progress) isCurrent() bool { return p.Leading() && p.LeaderEpoch() == p.epoch }
+func (p *progress) isCurrent() bool { return p.TakesWrites() && p.LeaderEpoch() == p.epoch }
 
 func (p *progress) shipped() position {
 	p.mu.Lock()

@@ -29,13 +29,14 @@ func NewShipper(state *tier.State) *Shipper {
 	s := &Shipper{tracker: newTracker(state)}
 	s.metrics = newMetrics(s.tracker)
 	s.direct, s.viaBucket = s.newStream(state.Tail.Memory), s.newStream(state.Config.Memory.ReplicationPuts)
+	s.streams = []*stream{s.direct, s.viaBucket}
 	s.viaBucket.urgent, s.hub.Read = true, s.readPointers
 	return s
 }
 
 func (s *Shipper) newStream(pool *memory.Pool) *stream {
 	id := tail.Stream{Incarnation: s.Config.Owner.Restore, Broker: s.Config.Self, ID: uuid.New()}
-	return &stream{tracker: s.tracker, metrics: s.metrics, pool: pool, key: tail.Key{Stream: id},
+	return &stream{tracker: s.tracker, id: id.ID, metrics: s.metrics, pool: pool, key: tail.Key{Stream: id},
 		slots: make(chan struct{}, maxInFlight), wake: jobs.NewSignal(),
 		maxBytes:  min(max(pool.Free()/(maxInFlight+2), minObjectBytes), maxObjectBytes),
 		described: map[metadata.TopicID]tail.Topic{}, cutting: semaphore.NewWeighted(1)}
@@ -72,7 +73,7 @@ func (s *Shipper) Flush(ctx context.Context) error {
 // Close ships once more until ctx ends, and reports for up to a second. The jobs and Replicate must have ended.
 func (s *Shipper) Close(ctx context.Context) error {
 	err := s.Flush(ctx)
-	for _, stream := range []*stream{s.direct, s.viaBucket} {
+	for _, stream := range s.streams {
 		_ = stream.cutting.Acquire(context.WithoutCancel(ctx), 1) // cannot fail
 		defer stream.cutting.Release(1)
 		stream.stop()

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/google/uuid"
 	"golang.org/x/sync/semaphore"
 
 	"varve/internal/base/jobs"
@@ -33,6 +34,7 @@ var errStalled = errors.New("the object store does not respond")
 // A stream writes tail objects in order. It is safe for concurrent use.
 type stream struct {
 	*tracker
+	id       uuid.UUID
 	urgent   bool // it has the topics that replicate through the bucket
 	pool     *memory.Pool
 	metrics  *metrics
@@ -42,6 +44,7 @@ type stream struct {
 	newEpoch atomic.Bool
 	oldest   atomic.Pointer[time.Time] // when the first object that is on its way was sent; nil: none is
 	contents contents
+	recent   atomic.Int64 // see noteStored
 
 	cutting     *semaphore.Weighted // held by whoever makes objects; guards the rest
 	key         tail.Key            // of the next object
@@ -50,6 +53,7 @@ type stream struct {
 	cancelPuts  context.CancelFunc
 	described   map[metadata.TopicID]tail.Topic
 	regressions int
+	taken       takenStates
 	alarm       *time.Timer   // notifies wake
 	nextCommit  int64         // the first commit record that no object has
 	cutAt       time.Time     // when the last object's records were chosen, or none were found
@@ -198,6 +202,7 @@ func (s *stream) shipOne(ctx context.Context) (bytes int64, full bool, err error
 		cancel()
 	}
 	im := s.Config.Image()
+	s.takeStates(led)
 	demands, size := s.demands(im, led)
 	wantsSummary, summaryAlone := s.contents.wantsSummary(s.draining.Load())
 	if s.urgent && len(demands) == 0 && !summaryAlone {
@@ -302,6 +307,7 @@ func (s *stream) send(write *tail.Write, o *tail.Object, body *tail.Body, demand
 		s.update(o, sources, func(slice *tail.Slice, u *bucketpath.Update) {
 			u.Opened, u.Stored = true, slice.EndOffset
 		})
+		s.noteStored(key, o)
 		s.Commits.Shipped(nextCommit)
 		s.limitCleaners()
 		s.metrics.objects.Inc()

@@ -45,7 +45,8 @@ type tracker struct {
 	forced   atomic.Bool // see Shipper.Force
 	draining atomic.Bool // see Shipper.Drain
 
-	hub *bucketpath.Hub
+	hub     *bucketpath.Hub
+	streams []*stream
 
 	mu struct {
 		sync.Mutex
@@ -108,7 +109,10 @@ func (t *tracker) observe() []*progress {
 	})
 
 	led := make([]*progress, 0, len(t.mu.led))
-	t.Config.Partitions.Each(func(partition *replica.Partition) {
+	t.Config.Partitions.All(func(partition *replica.Partition) {
+		if !partition.TakesWrites() {
+			return
+		}
 		tp, l := partition.Key(), partition.Log()
 		if !isTiered(partition) {
 			delete(t.mu.former, tp)
@@ -234,10 +238,13 @@ func (t *tracker) reportedEnds(ctx context.Context) (map[metadata.TopicPartition
 	}
 
 	ends := map[metadata.TopicPartition]tier.ReportedEnd{}
-	for _, r := range reports {
-		for tp, p := range decodePositions(r.Positions) {
-			if known := ends[tp]; p.isAfter(position{offset: known.End, leaderEpoch: known.LeaderEpoch}) {
-				ends[tp] = tier.ReportedEnd{End: p.offset, LeaderEpoch: p.leaderEpoch}
+	for broker, r := range reports {
+		positions := decodePositions(r.Positions)
+		recent := takeRecent(positions, tail.Stream{Incarnation: t.Config.Owner.Restore, Broker: broker})
+		for tp, p := range positions {
+			known, isKnown := ends[tp]
+			if !isKnown || p.isAfter(position{offset: known.End, leaderEpoch: known.LeaderEpoch}) {
+				ends[tp] = tier.ReportedEnd{End: p.offset, LeaderEpoch: p.leaderEpoch, Recent: recent}
 			}
 		}
 	}
@@ -270,7 +277,11 @@ func (t *tracker) report(ctx context.Context) error {
 		return err
 	}
 
+	// The streams come first: the positions then include all records of their earlier objects.
 	positions := map[metadata.TopicPartition]position{}
+	for _, s := range t.streams {
+		positions[streamEntry(s.id)] = position{offset: s.recent.Load()}
+	}
 	t.mu.Lock()
 	for tp, f := range t.mu.former {
 		positions[tp] = f.position

@@ -20,6 +20,11 @@ type Stream struct {
 	ID          uuid.UUID // random
 }
 
+// prefix returns what the keys of the stream begin with.
+func (s Stream) prefix() string {
+	return fmt.Sprintf("%s%s/%d-%s/", Prefix, s.Incarnation, s.Broker, s.ID)
+}
+
 // A Key names a tail object. The bytes under a key never change.
 type Key struct {
 	Stream
@@ -31,7 +36,7 @@ type Key struct {
 
 // String returns the key in the bucket.
 func (k Key) String() string {
-	text := fmt.Sprintf("%s%s/%d-%s/%020d", Prefix, k.Incarnation, k.Broker, k.ID, k.Sequence)
+	text := fmt.Sprintf("%s%020d", k.prefix(), k.Sequence)
 	if k.Revision != 0 {
 		text += fmt.Sprintf("-%016x", k.Revision)
 	}

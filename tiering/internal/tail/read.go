@@ -5,13 +5,20 @@ import (
 	"context"
 	"errors"
 	"io"
+	"math"
+	"slices"
 	"time"
+
+	"golang.org/x/sync/errgroup"
 
 	"varve/internal/bucket/objstore"
 )
 
 // firstRead is how many bytes ReadDirectory asks for at first: enough for about 2,000 slices.
 const firstRead = 64 << 10
+
+// parallelProbes is for how many streams ListAndProbe asks at a time.
+const parallelProbes = 16
 
 // Info is what the store says of a tail object.
 type Info struct {
@@ -22,8 +29,10 @@ type Info struct {
 
 // List returns the tail objects of all incarnations, by stream, sequence and revision. If one of them
 // is not found later, a revision may have replaced it: list again.
-func List(ctx context.Context, b objstore.Bucket) (all []Info, err error) {
-	err = b.List(ctx, Prefix, "", func(o objstore.ObjectInfo) bool {
+func List(ctx context.Context, b objstore.Bucket) ([]Info, error) { return list(ctx, b, Prefix, "") }
+
+func list(ctx context.Context, b objstore.Bucket, prefix, after string) (all []Info, err error) {
+	err = b.List(ctx, prefix, after, func(o objstore.ObjectInfo) bool {
 		if key, ok := ParseKey(o.Key); ok {
 			all = append(all, Info{key, o.Size, o.Modified})
 		}
@@ -34,28 +43,65 @@ func List(ctx context.Context, b objstore.Bucket) (all []Info, err error) {
 
 // ListAndProbe is List, and also asks for the objects behind the last one of each stream: a store's
 // listing may lag.
-func ListAndProbe(ctx context.Context, b objstore.Bucket) (all []Info, err error) {
+func ListAndProbe(ctx context.Context, b objstore.Bucket) ([]Info, error) {
 	listed, err := List(ctx, b)
 	if err != nil {
 		return nil, err
 	}
-	for i, last := range listed {
-		all = append(all, last)
-		if i+1 < len(listed) && listed[i+1].Stream == last.Stream {
-			continue
+
+	var streams [][]Info
+	for i, at := range listed {
+		if i == 0 || listed[i-1].Stream != at.Stream {
+			streams = append(streams, nil)
 		}
-		for next := (Key{Stream: last.Stream, Sequence: last.Sequence + 1}); ; next.Sequence++ {
-			o, err := b.Stat(ctx, next.String())
-			if errors.Is(err, objstore.ErrNotFound) {
-				break
-			}
-			if err != nil {
-				return nil, err
-			}
-			all = append(all, Info{next, o.Size, o.Modified})
-		}
+		streams[len(streams)-1] = append(streams[len(streams)-1], at)
 	}
-	return all, nil
+
+	var probes errgroup.Group
+	probes.SetLimit(parallelProbes)
+	for i, objects := range streams {
+		last := objects[len(objects)-1]
+		probes.Go(func() (err error) {
+			streams[i], err = probe(ctx, b, objects, Key{Stream: last.Stream, Sequence: last.Sequence + 1})
+			return err
+		})
+	}
+	if err := probes.Wait(); err != nil {
+		return nil, err
+	}
+	return slices.Concat(streams...), nil
+}
+
+// ListFrom is ListAndProbe for the objects of one stream, from the sequence of first on.
+func ListFrom(ctx context.Context, b objstore.Bucket, first Key) ([]Info, error) {
+	var after string
+	if first.Sequence > 0 {
+		after = Key{Stream: first.Stream, Sequence: first.Sequence - 1, Revision: math.MaxUint64}.String()
+	}
+	listed, err := list(ctx, b, first.prefix(), after)
+	if err != nil {
+		return nil, err
+	}
+
+	next := first
+	if len(listed) > 0 {
+		next.Sequence = listed[len(listed)-1].Sequence + 1
+	}
+	return probe(ctx, b, listed, next)
+}
+
+// probe appends the objects from next on to listed, up to the first one that does not exist.
+func probe(ctx context.Context, b objstore.Bucket, listed []Info, next Key) ([]Info, error) {
+	for ; ; next.Sequence++ {
+		o, err := b.Stat(ctx, next.String())
+		if errors.Is(err, objstore.ErrNotFound) {
+			return listed, nil
+		}
+		if err != nil {
+			return nil, err
+		}
+		listed = append(listed, Info{next, o.Size, o.Modified})
+	}
 }
 
 // Read fetches a whole object, and returns what Decode does. Errors are *objstore.ObjectError.

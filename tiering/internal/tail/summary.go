@@ -1,6 +1,9 @@
 package tail
 
-import "varve/metadata"
+import (
+	"varve/commitlog"
+	"varve/metadata"
+)
 
 // A Summary says which earlier objects of a stream have slices of each partition. It states only what the writer has
 // put there, so it stays true whatever becomes of segments and their rows.
@@ -9,6 +12,10 @@ type Summary struct {
 	From int64 `json:"from"`
 	// Partitions has each one with a slice in these objects.
 	Partitions []Location `json:"partitions"`
+
+	// States has some of the partitions. The stream's records behind these are in the objects from StatesFrom on.
+	States     []State `json:"states,omitempty"`
+	StatesFrom int64   `json:"states_from,omitempty"`
 }
 
 // A Location says where the slices of one partition are.
@@ -27,4 +34,21 @@ type Location struct {
 // Key returns the partition.
 func (l *Location) Key() metadata.TopicPartition {
 	return metadata.TopicPartition{TopicID: l.TopicID, Partition: l.Partition}
+}
+
+// A State is what a log needs to go on at a committed offset, without the records before it.
+type State struct {
+	TopicID     metadata.TopicID `json:"topic"`
+	Partition   int32            `json:"partition"`
+	LeaderEpoch int32            `json:"leader_epoch"` // of the writer
+	Offset      int64            `json:"offset"`
+	// Covered is up to where the writer knew segments. Epochs is its history back to there.
+	Covered   int64                  `json:"covered"`
+	Epochs    []commitlog.EpochEntry `json:"epochs"`
+	Producers []byte                 `json:"producers"` // a producer snapshot
+}
+
+// Key returns the partition.
+func (s *State) Key() metadata.TopicPartition {
+	return metadata.TopicPartition{TopicID: s.TopicID, Partition: s.Partition}
 }

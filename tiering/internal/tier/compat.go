@@ -176,6 +176,10 @@ func (absent) SegmentEnds(context.Context,
 	return nil, nil // each partition is looked up by itself
 }
 
+func (absent) Takeovers(context.Context, metadata.BrokerID) (map[metadata.TopicPartition]int32, error) {
+	return nil, nil
+}
+
 func (absent) RaiseVersion(context.Context, int64) error {
 	return errors.ErrUnsupported
 }

@@ -84,6 +84,8 @@ type State struct {
 
 // A ReportedEnd says that the leader of LeaderEpoch has committed the offsets below End, and that the bucket had them.
 type ReportedEnd struct {
+	// Recent has where the newest objects begin in the streams of that leader. It is empty for earlier releases.
+	Recent      []tail.Key
 	End         int64
 	LeaderEpoch int32
 }

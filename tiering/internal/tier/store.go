@@ -55,10 +55,11 @@ type finalOffsets interface {
 	RaiseVersion(ctx context.Context, version int64) error
 }
 
-// segmentEnds are where the logs of a takeover begin.
+// segmentEnds say where the logs of a takeover begin, and in which leader epochs.
 type segmentEnds interface {
 	SegmentEnds(ctx context.Context,
 		tps []metadata.TopicPartition) (map[metadata.TopicPartition]rebuilt.SegmentEnd, error)
+	Takeovers(ctx context.Context, leader metadata.BrokerID) (map[metadata.TopicPartition]int32, error)
 }
 
 // A lossLedger keeps lost offsets until an operator accepts the loss.
