@@ -3,6 +3,7 @@ package console
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"net/http"
 	"net/url"
 	"slices"
@@ -13,6 +14,7 @@ import (
 	"varve/internal/client/kafkaops"
 	"varve/internal/config"
 	"varve/internal/protocol/kafkaerr"
+	"varve/internal/replication/topicdefaults"
 )
 
 type settingsPage struct {
@@ -168,7 +170,7 @@ func (v *visit) planSetting(s setting, others map[string]string) (settingPage, s
 		confirmation.Set("reset", "1")
 		// The synonyms of DescribeConfigs lack defaults that depend on other settings.
 		if settings := v.console.cfg.Settings; settings != nil {
-			page.New = &settingValue{s.Name, settings().TopicValue(others, s.Name)}
+			page.New = &settingValue{s.Name, valueAfterReset(settings(), s, others)}
 		}
 	} else {
 		value, err := config.WithUnits(s.Name, v.text("value"))
@@ -189,6 +191,16 @@ func (v *visit) planSetting(s setting, others map[string]string) (settingPage, s
 	page.Confirmation = confirmation
 	page.Plan, err = kafkaops.PlanTopicConfigs(v.ctx, v.client, edit.topic, edit.set, edit.unset)
 	return page, edit, err
+}
+
+// valueAfterReset returns the value that s has once it is removed from a topic whose other overrides are others.
+func valueAfterReset(brokers *config.Broker, s setting, others map[string]string) string {
+	own := maps.Clone(others)
+	if s.IsOverride() {
+		own[s.Name] = s.Value
+	}
+	after := topicdefaults.For(brokers, own).Apply(own, others)
+	return brokers.TopicValue(after, s.Name)
 }
 
 // previewSetting asks for a value, and then shows what it means: 7 is not 7d.

@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"varve/internal/protocol/kafkaerr"
+	"varve/internal/replication/topicdefaults"
 	"varve/metadata"
 )
 
@@ -27,7 +28,8 @@ func handleAlterConfigs(ctx context.Context, s *Server, r *request) reply {
 	return answer(resp)
 }
 
-// replaceConfigs sets exactly the given configuration on a resource: what is not given is removed.
+// replaceConfigs sets exactly the given configuration on a resource: what is not given is removed. Only a
+// topic's path and fallback stay: a client that knows nothing of them must not change how safe its records are.
 func (s *Server) replaceConfigs(ctx context.Context, name resourceName,
 	configs []kmsg.AlterConfigsRequestResourceConfig, validateOnly bool) error {
 	res, current, err := s.alterable(name)
@@ -49,8 +51,13 @@ func (s *Server) replaceConfigs(ctx context.Context, name resourceName,
 		edits = append(edits, metadata.ConfigEdit{Name: c.Name, Value: &value})
 	}
 
-	if err := s.checkConfigs(res, current, next); err != nil || validateOnly {
-		return err
+	change := configChange{res: res, current: current, next: next, edits: edits, replaceAll: true}
+	for setting := range topicdefaults.Behind {
+		value, isSet := current[setting]
+		_, isGiven := next[setting]
+		if isSet && !isGiven {
+			change.set(setting, value)
+		}
 	}
-	return s.store.AlterConfigs(ctx, res, edits, true)
+	return s.commitConfigs(ctx, change, validateOnly)
 }

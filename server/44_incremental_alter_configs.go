@@ -83,10 +83,7 @@ func (s *Server) editConfigs(ctx context.Context, name resourceName,
 		}
 	}
 
-	if err := s.checkConfigs(res, current, next); err != nil || validateOnly {
-		return err
-	}
-	return s.store.AlterConfigs(ctx, res, edits, false)
+	return s.commitConfigs(ctx, configChange{res: res, current: current, next: next, edits: edits}, validateOnly)
 }
 
 // checkEditedOnce returns an error if two operations are about the same setting.

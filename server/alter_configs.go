@@ -14,6 +14,7 @@ import (
 	"varve/internal/config"
 	"varve/internal/config/feature"
 	"varve/internal/protocol/kafkaerr"
+	"varve/internal/replication/topicdefaults"
 	"varve/metadata"
 )
 
@@ -118,6 +119,38 @@ func (s *Server) alterable(name resourceName) (res metadata.ConfigResource, curr
 	}
 	return res, nil, kafkaerr.New(kerr.InvalidRequest, "Configurations of resource type %d cannot be changed.",
 		name.kind)
+}
+
+// A configChange takes a resource from the configuration current to next.
+type configChange struct {
+	res           metadata.ConfigResource
+	current, next map[string]string
+	edits         []metadata.ConfigEdit // that make next
+	replaceAll    bool                  // what edits do not name is removed
+}
+
+// set makes value the result for a setting, whatever the request says of it.
+func (c *configChange) set(name, value string) {
+	c.next[name] = value
+	c.edits = slices.DeleteFunc(c.edits, func(e metadata.ConfigEdit) bool { return e.Name == name })
+	c.edits = append(c.edits, metadata.ConfigEdit{Name: name, Value: &value})
+}
+
+// commitConfigs checks a change and stores it. A topic gets the cluster's defaults for the path and fallback.
+func (s *Server) commitConfigs(ctx context.Context, c configChange, validateOnly bool) error {
+	if c.res.Topic != "" {
+		result := topicdefaults.For(s.cfg.Broker(), c.current).Apply(c.current, c.next)
+		for name, value := range result {
+			if value != c.next[name] {
+				c.set(name, value)
+			}
+		}
+	}
+
+	if err := s.checkConfigs(c.res, c.current, c.next); err != nil || validateOnly {
+		return err
+	}
+	return s.store.AlterConfigs(ctx, c.res, c.edits, c.replaceAll)
 }
 
 // checkConfigs checks what a resource's configuration would be.

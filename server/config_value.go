@@ -15,6 +15,7 @@ import (
 	"varve/internal/config"
 	"varve/internal/protocol/kafkaerr"
 	"varve/internal/registry/mirrored"
+	"varve/internal/replication/topicdefaults"
 	"varve/metadata"
 )
 
@@ -56,6 +57,7 @@ func (v configValue) wireValue() *string {
 func topicConfigs(b *config.Broker, im *metadata.Image, self metadata.BrokerID,
 	overrides map[string]string) []configValue {
 	defs := config.TopicDefs()
+	defaults := topicdefaults.For(b, overrides)
 	values := make([]configValue, 0, len(defs))
 	for _, d := range defs {
 		v := configValue{def: d, value: b.TopicValue(overrides, d.Name), foreign: config.Foreign(overrides, d.Name)}
@@ -72,6 +74,12 @@ func topicConfigs(b *config.Broker, im *metadata.Image, self metadata.BrokerID,
 		v.shown = len(v.synonyms)
 		if len(v.synonyms) == 0 {
 			v.synonyms = []synonym{defaultSynonym(d)}
+		}
+
+		// The default path or fallback comes last, because it counts only after a change. Plans need it.
+		if behind := topicdefaults.Behind[d.Name]; defaults[behind] != "" {
+			v.synonyms = append(v.synonyms, brokerSynonyms(b, im, self, behind)[0])
+			v.shown = len(v.synonyms)
 		}
 
 		// A mirror's context shows as the topic's default, so that decoders find it and tools do not copy it.

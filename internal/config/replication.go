@@ -51,13 +51,14 @@ const (
 )
 
 func replicationBrokerTable() []Def {
+	const usesDefault = " of new topics that name none, and of topics whose own is deleted. Others keep theirs."
 	return []Def{
 		{Name: defaultPath, Type: String, Default: "direct", Broker: true, Dynamic: true,
 			Check: oneOf(defaultPath, false, "direct", "bucket"),
-			Doc:   "The " + ReplicationPath + " of new topics that name none. Existing topics keep theirs."},
+			Doc:   "The " + ReplicationPath + usesDefault},
 		{Name: defaultFallback, Type: String, Default: "direct", Broker: true, Dynamic: true,
 			Check: oneOf(defaultFallback, false, "direct", "none"),
-			Doc:   "The " + ReplicationFallback + " of new topics that name none. Existing topics keep theirs."},
+			Doc:   "The " + ReplicationFallback + usesDefault},
 		brokerNumber(tailMaxBytes, Long, "268435456", true, 0, math.MaxInt64,
 			"How many bytes of a broker's partitions with one replica on the bucket path may be only in tail objects. "+
 				"Beyond that it uploads segments early. Less shortens a takeover, and costs requests. 0: no limit."),

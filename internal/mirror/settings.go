@@ -149,6 +149,7 @@ func changeFollowed(t mirrorstate.Topic, followed map[string]string, brokers *co
 			configs[name] = value
 		}
 	}
+	configs = topicdefaults.For(brokers, t.Configs).Apply(t.Configs, configs)
 
 	t.Followed = followed
 	hasCompacted := t.Partitions != nil && brokers.Topic(t.Configs).CleanupCompact

@@ -84,3 +84,24 @@ func TestAnArchiveNeedsNoSettingsOfItsSource(t *testing.T) {
 		t.Errorf("it has %+v", archive.Origin)
 	}
 }
+
+func TestAPathThatIsNoLongerFollowedBecomesTheDefault(t *testing.T) {
+	t.Parallel()
+	brokers, err := config.NewBroker(map[string]string{"varve.bucket.url": "s3://history",
+		"varve.default.replication.path": "bucket", "varve.default.replication.fallback": "none"})
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	strict := map[string]string{config.ReplicationPath: "bucket", config.ReplicationFallback: "none"}
+	for _, own := range []map[string]string{strict, {}} {
+		topic := mirrorstate.Topic{Topic: &metadata.Topic{Configs: own}, State: mirrorstate.Following}
+		topic.Followed = own
+		got := changeFollowed(topic, nil, brokers).Configs
+		for name := range strict {
+			if got[name] != own[name] {
+				t.Errorf("a topic with %v gets %s=%s", own, name, got[name])
+			}
+		}
+	}
+}

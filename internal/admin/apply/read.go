@@ -16,6 +16,7 @@ import (
 	"varve/internal/client/clusterfile"
 	"varve/internal/client/kafkaops"
 	"varve/internal/registry/client"
+	"varve/internal/replication/topicdefaults"
 	"varve/metadata"
 )
 
@@ -128,9 +129,22 @@ func (c *Cluster) readTopics(ctx context.Context, wanted []clusterfile.Topic) (m
 		}
 		partitions := topics[d.Name].Partitions
 		states[d.Name] = clusterfile.TopicState{Partitions: len(partitions), Replicas: factors[d.Name],
-			Settings: settingsFrom(d, kmsg.ConfigSourceDynamicTopicConfig)}
+			Settings: settingsFrom(d, kmsg.ConfigSourceDynamicTopicConfig), Defaults: defaultsOf(d)}
 	}
 	return states, nil
+}
+
+// defaultsOf returns the defaults for a topic's path and fallback, which brokers tell as synonyms.
+func defaultsOf(described kadm.ResourceConfig) topicdefaults.Defaults {
+	defaults := topicdefaults.Defaults{}
+	for _, c := range described.Configs {
+		for _, synonym := range c.Synonyms {
+			if synonym.Key == topicdefaults.Behind[c.Key] && synonym.Value != nil {
+				defaults[synonym.Key] = *synonym.Value
+			}
+		}
+	}
+	return defaults
 }
 
 // settingsFrom returns those settings of a topic or broker that come from one source.

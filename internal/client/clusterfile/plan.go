@@ -8,6 +8,7 @@ import (
 	"strconv"
 
 	"varve/internal/config"
+	"varve/internal/replication/topicdefaults"
 	"varve/metadata"
 )
 
@@ -26,6 +27,7 @@ type Cluster struct {
 type TopicState struct {
 	Partitions, Replicas int
 	Settings             map[string]string // its own, without defaults
+	Defaults             map[string]string // the brokers' settings for its path and fallback, unless they are direct
 }
 
 // An Action is what a step does.
@@ -80,7 +82,7 @@ func Plan(f *File, now *Cluster, setPasswords bool) ([]Step, []Mistake) {
 	p.changeSettings(Step{Action: Change, Kind: OfBrokers, Name: "all brokers", Line: f.Brokers.Line}, f.Brokers,
 		now.Brokers, cleanBy(config.BrokerDef))
 	for _, t := range f.Topics {
-		p.topic(t)
+		p.topic(t, f.Brokers)
 	}
 	for _, q := range f.Quotas {
 		p.quota(q)
@@ -193,7 +195,8 @@ func (p *planner) changeSettings(step Step, wanted Settings, now map[string]stri
 	}
 }
 
-func (p *planner) topic(t Topic) {
+// topic plans t. brokers are the file's settings of brokers, whose step comes first.
+func (p *planner) topic(t Topic, brokers Settings) {
 	now, exists := p.now.Topics[t.Name]
 	step := Step{Action: Change, Kind: OfTopic, Name: t.Name, Line: t.Line}
 	switch {
@@ -223,7 +226,32 @@ func (p *planner) topic(t Topic) {
 		p.mistakes = append(p.mistakes, Mistake{t.Line, fmt.Sprintf("topic %s has %d replicas: write replicas: %[2]d, "+
 			"or change them first with varve cluster partitions move", t.Name, now.Replicas)})
 	}
-	p.changeSettings(step, t.Settings, now.Settings, cleanBy(config.TopicDef))
+	p.changeSettings(step, withDefaults(t.Settings, now, brokers), now.Settings, cleanBy(config.TopicDef))
+}
+
+// withDefaults returns wanted with the path and fallback that brokers would put in. So a plan shows them, and an unset
+// that leads to the present value is no step.
+func withDefaults(wanted Settings, now TopicState, brokers Settings) Settings {
+	if now.Defaults == nil {
+		return wanted
+	}
+
+	defaults := topicdefaults.Defaults(maps.Clone(now.Defaults))
+	maps.Copy(defaults, brokers.Set)
+	for _, name := range brokers.Unset {
+		delete(defaults, name)
+	}
+	result := defaults.Edit(now.Settings, wanted.Set, wanted.Unset)
+
+	all := Settings{Set: map[string]string{}, Unset: slices.Clone(wanted.Unset)}
+	maps.Copy(all.Set, wanted.Set)
+	for name := range topicdefaults.Behind {
+		if value, isSet := result[name]; isSet {
+			all.Set[name] = value
+			all.Unset = slices.DeleteFunc(all.Unset, func(unset string) bool { return unset == name })
+		}
+	}
+	return all
 }
 
 func countOrDefault(n int) string {

@@ -125,6 +125,11 @@ func (e configEdit) touches(topicSettings ...string) bool {
 	return slices.ContainsFunc(topicSettings, func(s string) bool { return slices.Contains(names, e.nameFor(s)) })
 }
 
+// touchesReplication reports whether the edit names the path or fallback of a topic.
+func (e configEdit) touchesReplication() bool {
+	return e.isOfTopic() && e.touches(config.ReplicationPath, config.ReplicationFallback)
+}
+
 // A configChange is the effective value of a setting before and after an edit.
 type configChange struct {
 	before, after string

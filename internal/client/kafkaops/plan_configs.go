@@ -128,6 +128,9 @@ func planTopics(ctx context.Context, client *kgo.Client, topics []string, edit c
 	if edit.isOfTopic() {
 		wanted = append(wanted, edit.names()...)
 	}
+	if edit.touchesReplication() {
+		wanted = append(wanted, config.ReplicationPath, config.ReplicationFallback)
+	}
 	described := describeSynonyms(ctx, client, kmsg.ConfigResourceTypeTopic, topics, wanted)
 
 	var changed []topicChange

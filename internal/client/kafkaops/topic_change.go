@@ -1,15 +1,19 @@
 package kafkaops
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"varve/internal/base/plan"
 	"varve/internal/base/textfmt"
 	"varve/internal/config"
+	"varve/internal/replication/topicdefaults"
 )
 
 // The topic settings that plans name.
@@ -46,7 +50,35 @@ func newTopicChange(topic string, described describedConfigs, edit configEdit, n
 		def, _ := config.TopicDef(name) // an unknown one has no default
 		c.settings[name] = edit.apply(described.byName[name], edit.nameFor(name), def.Default)
 	}
+	if edit.touchesReplication() {
+		c.applyDefaults(described, edit)
+	}
 	return c
+}
+
+// applyDefaults corrects the path and fallback after the edit, as brokers do. They tell their defaults as synonyms.
+func (c topicChange) applyDefaults(described describedConfigs, edit configEdit) {
+	own := map[string]string{}
+	defaults := topicdefaults.Defaults{}
+	for name, behind := range topicdefaults.Behind {
+		setting := described.byName[name]
+		if setting.Source == kmsg.ConfigSourceDynamicTopicConfig {
+			own[name] = described.value(name)
+		}
+		for _, synonym := range setting.ConfigSynonyms {
+			if synonym.Name == behind && synonym.Value != nil {
+				defaults[behind] = *synonym.Value
+			}
+		}
+	}
+
+	result := defaults.Edit(own, edit.set, edit.unset)
+	for name := range topicdefaults.Behind {
+		def, _ := config.TopicDef(name) // both exist
+		change := c.settings[name]
+		change.after = cmp.Or(result[name], def.Default)
+		c.settings[name] = change
+	}
 }
 
 func (c topicChange) changesAny(names ...string) bool {
@@ -61,6 +93,11 @@ func (c topicChange) planValues(edit configEdit, isKnown bool, p *plan.Plan) {
 		s := c.settings[name]
 		dependsOnBucket := name == remoteStorage && !s.isSet // its default does
 		p.Change("%s", s.describe(name, name+" of topic "+c.topic, isKnown && !dependsOnBucket))
+	}
+
+	if isKnown && c.changesAny(config.ReplicationFallback) && !edit.touches(config.ReplicationFallback) {
+		p.Change("topic %s gets the cluster's default %s=%s", c.topic, config.ReplicationFallback,
+			c.settings[config.ReplicationFallback].after)
 	}
 }
 

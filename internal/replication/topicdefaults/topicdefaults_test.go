@@ -65,3 +65,32 @@ func TestCheck(t *testing.T) {
 		}
 	}
 }
+
+func TestApply(t *testing.T) {
+	t.Parallel()
+	const (
+		direct    = config.ReplicationPath + "=direct "
+		fallsBack = config.ReplicationFallback + "=direct "
+		noUploads = "remote.log.copy.disable=true "
+		other     = "retention.ms=1 "
+	)
+	for name, c := range map[string]struct{ broker, before, after, added string }{
+		"both are removed":         {byDefault + strict, ownPath + ownFallback, other, ownPath + ownFallback},
+		"direct is removed":        {byDefault + strict, direct, "", ownPath + ownFallback},
+		"the fallback is removed":  {byDefault + strict, ownPath + fallsBack, ownPath, ownFallback},
+		"an older topic":           {byDefault + strict, "", other, ""},
+		"an older bucket topic":    {byDefault + strict, ownPath, ownPath + other, ""},
+		"its path is removed":      {byDefault + strict, ownPath, "", ownPath},
+		"a switch to the bucket":   {strict, "", ownPath, ownFallback},
+		"a switch to direct":       {byDefault + strict, ownPath + ownFallback, direct, ""},
+		"no defaults":              {"", ownPath + ownFallback, "", ""},
+		"a topic without uploads":  {byDefault + strict, direct + noUploads, noUploads, ""},
+		"uploads end, to no avail": {byDefault, ownPath, noUploads, ownPath},
+	} {
+		before, after := settings(c.before), settings(c.after)
+		got := For(broker(t, bucket+c.broker), before).Apply(before, after)
+		if !maps.Equal(got, settings(c.after+" "+c.added)) || !maps.Equal(after, settings(c.after)) {
+			t.Errorf("%s: got %v, of %v", name, got, after)
+		}
+	}
+}

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"varve/internal/test/testcli"
@@ -54,6 +55,55 @@ func TestNewTopicsGetTheDefaultPath(t *testing.T) {
 	mustSay(t, "", ask("topic create scratch -c remote.storage.enable=false")...)
 	mustSay(t, `"bucket_in_sync": false`, ask("cluster partitions list scratch --format json")...)
 	eventuallySays(t, "which new topics get: scratch", ask("cluster status")...)
+}
+
+func TestChangedTopicsKeepTheirPathOrGetTheDefault(t *testing.T) {
+	testenv.CI(t)
+	t.Parallel()
+	const path, fallback = "varve.replication.path", "varve.replication.fallback"
+	c := startTiered(t, "varve.console.local.enable=true")
+	says := func(want, line string) {
+		t.Helper()
+		mustSay(t, want, words(line, "--brokers", c.addr)...)
+	}
+	says("", "topic create older")
+	says("", "cluster config set "+strings.Join(stateless, " "))
+	says("", "topic create flights")
+	says("", "topic create chosen -c "+path+"=direct")
+
+	replaced, err := c.admin.AlterTopicConfigsState(t.Context(),
+		[]kadm.AlterConfig{{Name: "retention.ms", Value: new("-1")}}, "older", "flights", "chosen")
+	check(t, err)
+	for _, r := range replaced {
+		check(t, r.Err)
+	}
+	c.wantSettings("flights", "retention.ms=-1", path+"=bucket", fallback+"=none")
+	c.wantSettings("chosen", "retention.ms=-1", path+"=direct", fallback+"=direct")
+
+	deleteBoth := " --delete " + path + " --delete " + fallback
+	says("of topic flights, so that it is bucket", "topic alter-config flights --dry-run"+deleteBoth)
+	says("of topic older, so that it is direct", "topic alter-config older --dry-run"+deleteBoth)
+	says("", "topic alter-config older flights"+deleteBoth)
+	c.wantSettings("flights", path+"=bucket", fallback+"=none")
+	c.wantSettings("older", "retention.ms=-1", path+"=direct", fallback+"=direct")
+	page := c.consolePage("topics/flights/setting?reset=1&name=" + path)
+	if !strings.Contains(page, "so that it is bucket") || strings.Contains(page, ">direct<") {
+		t.Errorf("the console does not show the default:\n%s", page)
+	}
+
+	switchPath := "topic alter-config older --set " + path + "=bucket"
+	says("gets the cluster's default "+fallback+"=none", switchPath+" --dry-run")
+	says("", switchPath)
+	c.wantSettings("older", path+"=bucket", fallback+"=none")
+
+	apply := "apply -f " + testcli.WriteText(t, "cluster.yaml",
+		"topics: [{name: chosen, unset: ["+path+", "+fallback+"]}]")
+	says(path+": direct -> bucket", apply)
+	says("nothing to change", apply)
+	c.wantSettings("chosen", path+"=bucket", fallback+"=none")
+
+	says("", "topic alter-config flights --set "+path+"=direct")
+	c.wantSettings("flights", path+"=direct")
 }
 
 func TestAnImpossibleDefaultPathKeepsABrokerFromStarting(t *testing.T) {
