@@ -44,6 +44,7 @@ func (b *broker) runJobs(ctx context.Context, isController func() bool) {
 	if b.bucket != nil {
 		all = append(all, jobs.Job{Name: "bucket-location", Every: buckets.FollowInterval,
 			RunOnce: func(ctx context.Context) error { return b.location.RunOnce(ctx, bucket.Of(b.bucket)) }})
+		all = append(all, jobs.Job{Name: "backup-comparison", Every: compareInterval, RunOnce: b.compareAfterStart})
 		all = append(all, takeover.NewJob(takeover.Config{Store: b.store, Image: b.publisher.Image,
 			IsController: isController, After: func() time.Duration { return b.current().TakeoverAfter },
 			EmptyDisk: b.emptyDisk, CheckBucket: b.checkBackupOwner, CanFence: b.tier.CanFence,

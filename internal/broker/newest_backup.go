@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"path/filepath"
 	"slices"
 	"sync/atomic"
@@ -19,13 +20,16 @@ import (
 	"varve/internal/broker/preflight"
 	"varve/internal/bucket/buckets"
 	"varve/internal/config"
+	"varve/internal/store/postgres"
 	"varve/membership"
 	"varve/metadata"
+	"varve/tiering"
 )
 
 // Postgres may have lost commits that no broker remembers, but the bucket's newest backup does. A startCheck keeps
-// a broker from starting then. If it could not read the bucket, a backupCheck keeps that backup the newest, and the
-// objects that it names. See docs/internals/design/0007-forgetful-postgres.md.
+// a broker from starting then. If it could not read the bucket, it notes the version in the database, and a backupCheck
+// keeps that backup the newest, and the objects that it names.
+// See docs/internals/design/0007-forgetful-postgres.md.
 
 // quickCheck is how long the bucket may delay the start of a broker that remembers the metadata.
 const quickCheck = 2 * time.Second
@@ -33,8 +37,10 @@ const quickCheck = 2 * time.Second
 // A startCheck compares the database with the bucket's newest backup before the broker starts.
 type startCheck struct {
 	settings *config.Broker
+	log      *slog.Logger
 	backup   *restore.Summary // nil: not read yet
 	memory   *metadata.Image  // nil: none
+	compared bool             // or the cluster's bucket has no backup
 }
 
 // isBehind is preflight.Config.IsBehind.
@@ -44,10 +50,27 @@ func (c *startCheck) isBehind(ctx context.Context) (bool, error) {
 	}
 
 	found, ok, err := c.backup.Compare(ctx, c.settings.MetadataURL)
+	c.compared = err == nil
 	if err != nil || !ok {
 		return false, err
 	}
 	return found.Version < c.backup.Version && !c.writesBack(found.Version), nil
+}
+
+// noteIfUncompared is preflight.Config.BeforeStart. The broker's registration and elections will raise the version,
+// perhaps past that of the backup.
+func (c *startCheck) noteIfUncompared(ctx context.Context) error {
+	if c.compared || c.settings.BucketURL == "" {
+		return nil
+	}
+	err := preflight.WithPostgres(ctx, c.log, func() error {
+		return postgres.NoteUncomparedStart(ctx, c.settings.MetadataURL)
+	})
+	if err != nil && ctx.Err() == nil { // the later steps have better words for a permission that is missing
+		c.log.Warn("version of the metadata database not noted for the comparison with its backup", "error", err,
+			"hint", "nothing to do, unless the database was brought back from a backup of Postgres")
+	}
+	return ctx.Err()
 }
 
 // read returns false if there is no backup to be had now. The broker starts without its bucket.
@@ -70,6 +93,10 @@ func (c *startCheck) read(ctx context.Context) bool {
 	newest, err := restore.SummarizeNewest(ctx, bucket)
 	if err == nil {
 		c.backup = newest
+	}
+	if errors.Is(err, backup.ErrNone) {
+		_, missing := bucket.Stat(ctx, tiering.OwnerKey) // a bucket that is not mounted has no backups either
+		c.compared = missing == nil
 	}
 	return err == nil
 }
@@ -148,7 +175,19 @@ func (c *backupCheck) knownLoss(im *metadata.Image) *behindError {
 
 func (c *backupCheck) hasPassed(im *metadata.Image) bool {
 	passed := c.passed.Load()
-	return passed != nil && *passed == im.History.ID && c.knownLoss(im) == nil
+	return passed != nil && *passed == im.History.ID && c.knownLoss(im) == nil &&
+		len(postgres.UncomparedStarts(im)) == 0
+}
+
+// compareInterval is how often brokers try to make a comparison that one of them has left out at its start.
+const compareInterval = 5 * time.Second
+
+// compareAfterStart makes that comparison, so that every broker's health shows a loss, also without backups.
+func (b *broker) compareAfterStart(ctx context.Context) error {
+	if len(postgres.UncomparedStarts(b.publisher.Image())) == 0 {
+		return nil
+	}
+	return b.checkBeforeDeletion(ctx)
 }
 
 // checkBeforeBackup returns why no backup may be written or deleted now.
@@ -172,7 +211,7 @@ func (b *broker) checkBeforeDeletion(ctx context.Context) error {
 }
 
 // checkDatabase returns an error if the database is older than the bucket's newest backup, or if that cannot be found
-// out now. It reads that backup once for each history of the database.
+// out now. It reads that backup once for each history of the database, and after a start without the comparison.
 func (b *broker) checkDatabase(ctx context.Context) error {
 	im := b.publisher.Image()
 	if behind := b.backupCheck.knownLoss(im); behind != nil {
@@ -182,8 +221,13 @@ func (b *broker) checkDatabase(ctx context.Context) error {
 		return nil
 	}
 
+	starts := postgres.UncomparedStarts(im)
 	newest, err := restore.SummarizeNewest(ctx, b.bucket)
 	switch {
+	case errors.Is(err, backup.ErrNone) && len(starts) > 0:
+		// A bucket that is not mounted has no backups either, so the notes stay until there is one.
+		_, err := b.bucket.Stat(ctx, tiering.OwnerKey)
+		return err
 	case errors.Is(err, backup.ErrNone):
 	case err != nil && (ctx.Err() != nil || preflight.IsAway(err)):
 		return err
@@ -191,6 +235,12 @@ func (b *broker) checkDatabase(ctx context.Context) error {
 		return nil // no restore could use a backup, so a new one hides nothing
 	default:
 		if err := b.compareWithBackup(ctx, newest, im); err != nil {
+			return err
+		}
+	}
+
+	if len(starts) > 0 {
+		if err := postgres.ForgetUncomparedStarts(ctx, b.cfg.MetadataURL, starts); err != nil {
 			return err
 		}
 	}

@@ -156,9 +156,10 @@ func (b *Broker) run(ctx context.Context, cfg Config, ready chan<- struct{}) (er
 	// A load balancer sends no more clients to a broker that has begun to stop.
 	defer context.AfterFunc(ctx, func() { web.Ready.Store(false) })()
 
+	check := &startCheck{settings: cfg.Settings, log: log}
 	err = preflight.Run(ctx, preflight.Config{Settings: cfg.Settings, ReadIdentity: postgres.ReadIdentity,
-		IsBehind: (&startCheck{settings: cfg.Settings}).isBehind,
-		Show:     web.Waiting.Store, Logger: log, Waiting: preflight.NewWaitingGauge(b.metrics)})
+		IsBehind: check.isBehind, BeforeStart: check.noteIfUncompared,
+		Show: web.Waiting.Store, Logger: log, Waiting: preflight.NewWaitingGauge(b.metrics)})
 	if err != nil {
 		return UnlessCanceled(ctx, log, err)
 	}

@@ -129,7 +129,7 @@ func brokerResources(im *metadata.Image) resources {
 			name = "mirrors"
 		case name == image.DrainingID:
 			name = "draining brokers"
-		case id == unwritable.StoreID, id == brokerlogin.StoreID:
+		case id == unwritable.StoreID, id == brokerlogin.StoreID, id == image.UncomparedID:
 			continue // it ends with the brokers' processes
 		case id < 0 && settings[feature.Name] != "":
 			name = "feature level"

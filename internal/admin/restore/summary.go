@@ -2,8 +2,10 @@ package restore
 
 import (
 	"context"
+	"fmt"
 
 	"varve/backup"
+	"varve/internal/store/image"
 	"varve/internal/store/postgres"
 	"varve/tiering"
 )
@@ -29,6 +31,15 @@ func summarize(ctx context.Context, bucket tiering.Bucket, c *backup.Checkpoint)
 	s := &Summary{Moment: c.Moment, Restore: writer.Restore, Topics: map[string]string{}}
 	err = c.EachRow(ctx, bucket, "meta_version", []string{"server_start"}, func(values []string) error {
 		s.ServerStart = values[0]
+		return nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	err = c.EachRow(ctx, bucket, "broker_config", []string{"broker_id", "name"}, func(values []string) error {
+		if values[0] == fmt.Sprint(image.UncomparedID) {
+			s.Uncompared = append(s.Uncompared, values[1])
+		}
 		return nil
 	})
 	if err != nil {

@@ -45,13 +45,15 @@ const JoinAdvice = "run `varve restore --join` with a broker's configuration (ad
 // errCheckAgain says that a preflight check has no result yet.
 var errCheckAgain = errors.New("the database or the bucket has to be read again")
 
-// Config of Run. All fields but IsBehind are required.
+// Config of Run. All fields but IsBehind and BeforeStart are required.
 type Config struct {
 	Settings *config.Broker
 	// ReadIdentity is postgres.ReadIdentity, but for tests.
 	ReadIdentity func(ctx context.Context, url string) (postgres.Identity, error)
 	// IsBehind reports whether the database lacks changes that the bucket has and this broker cannot write back.
 	IsBehind func(ctx context.Context) (bool, error)
+	// BeforeStart is called when the broker may start on a database that has a cluster. IsBehind may have been skipped.
+	BeforeStart func(ctx context.Context) error
 	// Show is told why the broker waits. Its last call has nil.
 	Show    func(reason *string)
 	Logger  *slog.Logger
@@ -142,7 +144,12 @@ func (p *preflight) check(ctx context.Context) (reason string, err error) {
 			return "", fmt.Errorf("varve.bucket.url: %w", &objstore.OwnerError{Owner: owner, Self: self.String()})
 		}
 	}
-	return p.checkBehind(ctx)
+
+	reason, err = p.checkBehind(ctx)
+	if reason != "" || err != nil || p.cfg.BeforeStart == nil {
+		return reason, err
+	}
+	return "", p.cfg.BeforeStart(ctx)
 }
 
 // checkBehind is check for a database that has the cluster, and may have lost its last commits.

@@ -16,8 +16,8 @@ import (
 // tells the rest: what clients have deleted, and what retention has removed from disks alone.
 
 const (
-	// entriesKept is how long the deletion log keeps an entry, unless Config.Undelete is longer.
-	entriesKept = 7 * 24 * time.Hour
+	// EntriesKept is how long the deletion log keeps an entry, unless Config.Undelete is longer.
+	EntriesKept = 7 * 24 * time.Hour
 	// entriesPruned is how many old entries a transaction that adds some removes at most. It is
 	// above the 200 that a transaction of retention may add, so the table does not grow for ever.
 	entriesPruned = 1000
@@ -104,7 +104,7 @@ func storableText(text string) string {
 func Prune(ctx context.Context, pg *db.DB, tx pgx.Tx) error {
 	_, err := tx.Exec(ctx, `DELETE FROM removal WHERE removal_id IN (SELECT removal_id FROM removal
 		WHERE first_at < statement_timestamp() - $1::interval - interval '1 day' LIMIT $2 FOR UPDATE SKIP LOCKED)`,
-		max(entriesKept, pg.Undelete()), entriesPruned)
+		max(EntriesKept, pg.Undelete()), entriesPruned)
 	return err
 }
 

@@ -28,6 +28,10 @@ const selectBrokers = `SELECT broker_id, epoch, host, port, rack, dirs, fenced, 
 	auto_id AND flags_epoch = epoch, CASE WHEN flags_epoch = epoch THEN cordoned END,
 	broker_id::text IN (SELECT name FROM broker_config AS c WHERE c.broker_id = ` + DrainingID + `) FROM broker `
 
+// UncomparedID is the id in broker_config under which brokers note that they have started without comparing the
+// database with the bucket's newest backup. Each setting is named after the time of a start, and has the version then.
+const UncomparedID metadata.BrokerID = -8
+
 // DrainingID is the id in broker_config whose settings are named after the draining brokers. Unlike
 // a broker's row, these are written back after Postgres has lost commits, by released versions too.
 const DrainingID = "-4"

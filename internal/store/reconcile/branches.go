@@ -14,6 +14,7 @@ import (
 
 	"varve/internal/store/cluster"
 	"varve/internal/store/db"
+	"varve/internal/store/image"
 	"varve/metadata"
 )
 
@@ -160,6 +161,9 @@ func (m merger) brokerConfigs(
 			merged[id] = configs
 		}
 	}
+
+	// What those starts did not find is being written back.
+	delete(merged, image.UncomparedID)
 	return merged
 }
 

@@ -1,7 +1,9 @@
 package scenario
 
 import (
+	"errors"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -186,4 +188,109 @@ func TestNoGarbageIsDeletedByAnOlderDatabase(t *testing.T) {
 			}
 		})
 	}
+}
+
+// dump returns a function that puts the database back to its present state, in the same running server.
+func (c *tieredCluster) dump() (load func()) {
+	t := c.t
+	programs := testpg.Value[string](t, c.sql, `SELECT setting FROM pg_config WHERE name = 'BINDIR'`)
+	run := func(program string, args ...string) {
+		out, err := exec.CommandContext(t.Context(), filepath.Join(programs, program), args...).CombinedOutput()
+		if err != nil {
+			t.Fatalf("%s: %v\n%s", program, err, out)
+		}
+	}
+
+	file := filepath.Join(t.TempDir(), "varve.sql")
+	run("pg_dump", "--no-owner", "--file", file, c.url)
+	return func() {
+		c.sql.Exec(t, `DROP SCHEMA public CASCADE; CREATE SCHEMA public`)
+		run("psql", "--set", "ON_ERROR_STOP=1", "--single-transaction", "--file", file, c.url)
+	}
+}
+
+// startWithoutBucket starts the first broker on an empty disk while the bucket is away, and has it raise the version.
+func (c *tieredCluster) startWithoutBucket() (p *testcli.Program, mend func()) {
+	t := c.t
+	away := filepath.Join(t.TempDir(), "bucket")
+	check(t, os.Rename(c.bucket, away))
+	check(t, os.Mkdir(c.bucket, 0o700))
+	p, _ = c.startOnEmptyDisk("varve.backup.interval.ms=0")
+	p.Await(t, "ready kafka=")
+	for _, topic := range words("a b c d e f g h i j k l m n o p q r s t") {
+		mustSay(t, "OK", "topic", "create", topic, "--brokers", c.addr)
+	}
+	return p, func() {
+		check(t, os.RemoveAll(c.bucket))
+		check(t, os.Rename(away, c.bucket))
+	}
+}
+
+// The database has lost only a setting, and the broker that found its version is gone.
+func TestAnOlderDumpIsNoticedAfterAStartWithoutTheBucket(t *testing.T) {
+	testenv.All(t)
+	t.Parallel()
+	c := newTiered(t, testpg.Server(t).URL(), rareBackups).addBroker()
+	c.brokers[0].Stop(t)
+	load := c.dump()
+	c.start(0)
+	mustSay(t, "", words("cluster config set log.retention.ms=123456789 --brokers", c.addr)...)
+	c.brokers[0].Stop(t)
+	before := c.backups()
+	load()
+
+	broker, mend := c.startWithoutBucket()
+	broker.Interrupt()
+	_ = broker.End(t) // its status depends on the missing bucket
+	mend()
+
+	broker, config := c.startOnEmptyDisk()
+	broker.Await(t, "ALARM: metadata database is older")
+	broker.Await(t, "ready kafka=")
+	mustRefuse(t, "has lost changes", "cluster", "health", "--brokers", c.addr)
+	broker.Interrupt()
+	wantError(t, broker.End(t), "keep Postgres")
+	if after := c.backups(); !slices.Equal(before, after) {
+		t.Errorf("the backups were %q, and are %q", before, after)
+	}
+
+	mustSay(t, "from the bucket", words("restore --join --disks-lost --wait=0 --config", config)...)
+	if testpg.Count(t, c.url, `SELECT count(*) FROM broker_config WHERE value = '123456789'`) != 1 {
+		t.Error("the setting is lost")
+	}
+}
+
+// Backups are off, so that only the job makes the comparison.
+func TestAHealthyDatabasePassesAfterAStartWithoutTheBucket(t *testing.T) {
+	testenv.All(t)
+	t.Parallel()
+	c := startTiered(t, rareBackups)
+	c.brokers[0].Stop(t)
+
+	const countNotes = `SELECT count(*) FROM broker_config WHERE broker_id = -8`
+	broker, mend := c.startWithoutBucket()
+	if testpg.Count(t, c.url, countNotes) != 1 {
+		t.Error("the start was not noted")
+	}
+	mend()
+	eventually(t, func() error {
+		if testpg.Count(t, c.url, countNotes) > 0 {
+			return errors.New("the comparison has not passed")
+		}
+		return nil
+	})
+	broker.Stop(t)
+}
+
+func TestAMemoryMakesUpForAStartWithoutTheBucket(t *testing.T) {
+	testenv.All(t)
+	t.Parallel()
+	c := forgetFlights(t, (*testpg.Private).PutBack)
+	broker, mend := c.startWithoutBucket()
+	broker.Interrupt()
+	_ = broker.End(t) // its status depends on the missing bucket
+	mend()
+
+	c.start(0)
+	c.brokers[0].Stop(t) // with its last backup
 }
