@@ -98,6 +98,9 @@ func (h *Handle) IsConnected() bool { return h.driver.Load() != nil }
 // Switch replaces the driver. Writes that are under way are repeated with the new one.
 func (h *Handle) Switch(driver objstore.Bucket) { h.driver.Store(&driver) }
 
+// Connection returns a comparable value that changes with each Switch, and when h connects.
+func (h *Handle) Connection() any { return h.driver.Load() }
+
 // change calls do with the driver, until that has stayed the same during a call.
 func (h *Handle) change(ctx context.Context, op, key string, do func(objstore.Bucket) error) error {
 	_, err := h.forWrite(ctx, op, key)

@@ -35,8 +35,15 @@ type Chain struct {
 
 	mu struct {
 		sync.Mutex
-		head head
+		head  head
+		probe *probe // the last answer of CanFence; nil: there is none
 	}
+}
+
+// A probe says whether the store behind a connection can fence.
+type probe struct {
+	connection any
+	canFence   bool
 }
 
 // A head is how far a chain was read.
@@ -123,9 +130,46 @@ func (c *Chain) Raise(ctx context.Context, version int64) error {
 }
 
 // CanFence reports whether the store keeps a fence that another writer would replace. It tries that with number 0,
-// which is no fence.
+// which is no fence. The answer is cached until the bucket moves.
 func (c *Chain) CanFence(ctx context.Context) (bool, error) {
-	return RefusesOverwrite(ctx, c.bucket, c.key(0))
+	if cached := c.cachedProbe(); cached != nil {
+		return cached.canFence, nil
+	}
+
+	connection := c.connection()
+	canFence, err := RefusesOverwrite(ctx, c.bucket, c.key(0))
+	if err != nil {
+		return false, err
+	}
+
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.mu.probe = &probe{connection: connection, canFence: canFence}
+	return canFence, nil
+}
+
+// IsKnownToFence reports whether CanFence has a cached yes. It sends no request.
+func (c *Chain) IsKnownToFence() bool {
+	cached := c.cachedProbe()
+	return cached != nil && cached.canFence
+}
+
+func (c *Chain) cachedProbe() *probe {
+	connection := c.connection()
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.mu.probe == nil || c.mu.probe.connection != connection {
+		return nil
+	}
+	return c.mu.probe
+}
+
+// connection is bucket.Handle.Connection, or nil for a bucket that cannot move.
+func (c *Chain) connection() any {
+	if movable, ok := c.bucket.(interface{ Connection() any }); ok {
+		return movable.Connection()
+	}
+	return nil
 }
 
 // RefusesOverwrite reports whether b obeys if-none-match. It may leave a small object at key.

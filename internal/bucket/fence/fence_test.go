@@ -142,3 +142,33 @@ func TestOnlyAStoreThatRefusesOverwritesCanFence(t *testing.T) {
 		expect(t, chain, 5)
 	}
 }
+
+type movableStore struct {
+	*hookedStore
+	moves int
+}
+
+func (s *movableStore) Connection() any { return s.moves }
+
+func TestCanFenceIsCachedUntilTheBucketMoves(t *testing.T) {
+	t.Parallel()
+	var failure error
+	store := &movableStore{hookedStore: &hookedStore{Bucket: newStore(t),
+		beforePut: func(*objstore.PutOptions) error { return failure }}}
+	chain := fence.NewChain(store, uuid.Nil)
+	for i, step := range []struct {
+		failure error
+		moves   int
+		want    bool
+	}{
+		{objstore.ErrUnavailable, 0, false},
+		{nil, 0, true},
+		{objstore.ErrUnavailable, 0, true},
+		{objstore.ErrUnsupported, 1, false},
+	} {
+		failure, store.moves = step.failure, step.moves
+		if ok, _ := chain.CanFence(t.Context()); ok != step.want || chain.IsKnownToFence() != step.want {
+			t.Errorf("step %d: %t, cached: %t", i, ok, chain.IsKnownToFence())
+		}
+	}
+}
