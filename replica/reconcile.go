@@ -312,6 +312,12 @@ func (m *Manager) drop(p *Partition, deleted, forgotten bool) {
 		p.fail(kerr.NotLeaderForPartition) // a producer that waits finds the new leader
 	}
 
+	// The takeover may still fall short of this log. The next start removes it, or sets it aside.
+	state := m.image.Load().Partition(p.key)
+	if !deleted && m.stopping.Load() && state != nil && state.Recovery == metadata.Recovering {
+		return
+	}
+
 	if deleted && p.log.Load() == nil {
 		m.dropUnopened(p, forgotten)
 	}

@@ -75,17 +75,23 @@ func (d *drainer) ship(ctx context.Context) drain.Results {
 			results[p.Key()] = r
 		}
 	}
+	for tp, r := range results {
+		if r.Err != nil && d.mayLeaveEnd(tp) {
+			results[tp] = drain.Result{LeaderEpoch: r.LeaderEpoch, End: r.HighWatermark, HighWatermark: r.HighWatermark,
+				IsPartial: true}
+		}
+	}
 	d.checkHistories(ctx, results)
 	return results
 }
 
 // checkHistories gives an error to the partitions of which only the local log has an older segment. It does not
 // rely on what the jobs have found out: they may not have run since the start, an election or an upload.
-func (d *drainer) checkHistories(ctx context.Context, results drain.Results) {
+func (m *Manager) checkHistories(ctx context.Context, results drain.Results) {
 	if len(results) == 0 {
 		return
 	}
-	storeErr := d.trimmer.KeepLastCopies(ctx)
+	storeErr := m.trimmer.KeepLastCopies(ctx)
 	if errors.Is(storeErr, jobs.ErrSkipped) {
 		storeErr = errRefusedDatabase
 	}
@@ -93,15 +99,15 @@ func (d *drainer) checkHistories(ctx context.Context, results drain.Results) {
 		if r.Err != nil {
 			continue
 		}
-		p, err := d.state.Config.Partitions.Partition(tp)
+		p, err := m.state.Config.Partitions.Partition(tp)
 		var rows *manifest.Index
 		if err == nil && storeErr == nil {
-			rows, storeErr = d.state.PackedRows(ctx, p)
+			rows, storeErr = m.state.PackedRows(ctx, p)
 		}
 		if err = cmp.Or(err, storeErr); err != nil {
 			r.Err = fmt.Errorf("checking the older segments: %w", err)
-			r.Permanent = d.state.Ownership.Evicted()
-		} else if len(rows.PassedGaps(p.Log().FirstValid(), p.Log().LogStart())) > 0 || d.trimmer.HasLastCopy(tp) {
+			r.Permanent = m.state.Ownership.Evicted()
+		} else if len(rows.PassedGaps(p.Log().FirstValid(), p.Log().LogStart())) > 0 || m.trimmer.HasLastCopy(tp) {
 			r.Err, r.Permanent = errDamagedHistory, true
 		}
 		results[tp] = r

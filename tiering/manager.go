@@ -2,6 +2,7 @@ package tiering
 
 import (
 	"context"
+	"sync"
 	"sync/atomic"
 
 	"varve/commitlog"
@@ -55,6 +56,7 @@ type Manager struct {
 
 	shipper     *ship.Shipper // nil without tail objects
 	tailSweeper *ship.Sweeper
+	fenceLogged sync.Once
 }
 
 // New returns a Manager. Its reads (TieredEnd, Restored) work before Run. Partitions may be set
@@ -122,7 +124,7 @@ func (m *Manager) ConfirmOwnership(ctx context.Context) bool { return m.state.Ow
 // ProveOwnership returns an error unless the store answers now that no other cluster has the bucket.
 func (m *Manager) ProveOwnership(ctx context.Context) error { return m.state.Ownership.Prove(ctx) }
 
-// CanFence reports whether the store can keep a replaced leader from acknowledging. It takes one or two requests.
+// CanFence reports whether the store can keep a replaced leader from acknowledging. It caches the answer.
 func (m *Manager) CanFence(ctx context.Context) (bool, error) { return m.state.Fences.CanFence(ctx) }
 
 // Evicted reports whether the store has last said that the bucket belongs to another cluster.

@@ -26,6 +26,7 @@ func (m *Manager) tailJobs() []jobs.Job {
 	return append(m.shipper.Jobs(),
 		jobs.Job{Name: "tail-limit", Every: time.Second, MaxBackoff: time.Second, RunOnce: m.limitTail,
 			Warning: "early uploads fail, so a takeover would take longer", Recovery: "early uploads go on"},
+		jobs.Job{Name: "fence-probe", Every: time.Second, RunOnce: m.probeFence},
 		jobs.Job{Name: "tail-sweep", Every: m.state.Config.RetentionInterval, RunOnce: m.CollectTail,
 			Warning: "old tail objects not deleted, will be tried again"})
 }

@@ -61,6 +61,8 @@ func (m *Manager) uploadBacklog(ctx context.Context, b ship.Backlog) error {
 
 // UploadBacklogs makes segments of what only tail objects have of led partitions that replicate through the bucket,
 // unless that is little. It is for a broker that stops, and ends with ctx. What fails is left to the takeover.
+//
+// Deprecated: A broker that stops leaves the tail to the next leaders.
 func (m *Manager) UploadBacklogs(ctx context.Context) {
 	if m.shipper == nil {
 		return

@@ -63,18 +63,19 @@ func (f *firstBackup) runOnce(context.Context) error {
 // ErrNotBackedUp. REQUIRES: this broker serves no clients any more, and its jobs have ended.
 //
 // Brokers that stop together each write one. None could rely on another, which may be killed.
-func (b *broker) writeLastBackup(ctx context.Context) error {
+// Unless awaitBucket, it makes one attempt.
+func (b *broker) writeLastBackup(ctx context.Context, awaitBucket bool) error {
 	if b.backups == nil || jobs.IsManual(ctx) {
 		return nil
 	}
 
 	var cause error
 	for {
-		err := b.backUpIfLast(ctx)
+		err := b.backUpIfLast(ctx, awaitBucket)
 		if err == nil {
 			return nil
 		}
-		if cause == nil {
+		if cause == nil && awaitBucket {
 			b.log.Info("the stop waits for a backup of the metadata", "reason", err,
 				"hint", "SIGINT (Ctrl-C) ends the wait")
 		}
@@ -84,13 +85,13 @@ func (b *broker) writeLastBackup(ctx context.Context) error {
 
 		_, isReplaced := errors.AsType[*tiering.OwnerError](err)
 		_, isBehind := errors.AsType[*behindError](err)
-		if isReplaced || isBehind || !wait.Sleep(ctx, lastBackupRetry) {
+		if isReplaced || isBehind || !awaitBucket || !wait.Sleep(ctx, lastBackupRetry) {
 			return fmt.Errorf("no last backup of the metadata written (%w); %w", cause, ErrNotBackedUp)
 		}
 	}
 }
 
-func (b *broker) backUpIfLast(ctx context.Context) error {
+func (b *broker) backUpIfLast(ctx context.Context, awaitBucket bool) error {
 	// A broker that is live after this one's last write has its own stop, or its next backup, still ahead.
 	if err := b.publisher.Refresh(ctx); err != nil {
 		return err
@@ -99,6 +100,14 @@ func (b *broker) backUpIfLast(ctx context.Context) error {
 	for id, other := range im.Brokers {
 		if im.Live(id) && (int32(id) != b.cfg.NodeID || other.Epoch != b.node.Epoch()) {
 			return nil
+		}
+	}
+
+	if !awaitBucket { // a store that hangs would hold the backup up until the deadline
+		soon, cancel := context.WithTimeout(ctx, storeProbeTimeout)
+		defer cancel()
+		if err := b.tier.ProveOwnership(soon); err != nil {
+			return err
 		}
 	}
 	return b.backups.Flush(ctx)

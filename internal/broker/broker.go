@@ -205,12 +205,12 @@ func RunBroker(ctx context.Context, cfg *config.Broker, log *slog.Logger, reg pr
 
 	deadline, cancel := shutdown.Deadline(ctx, cfg.ShutdownTimeout, hurry)
 	defer cancel()
-	return b.serve(ctx, deadline, hurry, ready)
+	return b.serve(ctx, deadline, ready)
 }
 
 // serve runs a broker that has joined until ctx ends, and then takes the steps of
 // docs/internals/design/0017-shutdown.md.
-func (b *broker) serve(ctx, deadline context.Context, hurry <-chan struct{}, ready func(addr net.Addr)) error {
+func (b *broker) serve(ctx, deadline context.Context, ready func(addr net.Addr)) error {
 	background := context.WithoutCancel(ctx)
 
 	// The node keeps the session up from now on, also while the broker waits for its leaderships.
@@ -225,7 +225,7 @@ func (b *broker) serve(ctx, deadline context.Context, hurry <-chan struct{}, rea
 
 	stop := shutdown.New(shutdown.Config{Self: metadata.BrokerID(b.cfg.NodeID), Timeout: b.cfg.ShutdownTimeout,
 		Settings: b.current, HasBucket: b.bucket != nil, Store: b.store, Tier: b.tier, Publisher: b.publisher,
-		Node: b.node, Partitions: b.partitions, Dirs: b.dirs, Probe: b.probe, Logger: b.log, Hurry: hurry})
+		Node: b.node, Partitions: b.partitions, Dirs: b.dirs, Probe: b.probe, Logger: b.log})
 
 	var undrained error
 	work, endWork := context.WithCancel(background)
@@ -271,7 +271,7 @@ func (b *broker) serve(ctx, deadline context.Context, hurry <-chan struct{}, rea
 		return errors.Join(failure, err, undrained)
 	}
 
-	unsaved := b.writeLastBackup(deadline)
+	unsaved := b.writeLastBackup(deadline, !stop.HasLeftBucket())
 	if unsaved != nil && undrained != nil {
 		return errors.Join(err, fmt.Errorf("%w; also: %w", undrained, unsaved))
 	}

@@ -207,7 +207,8 @@ func tierTable() []Def {
 		brokerNumber("varve.takeover.after.ms", Long, "10000", true, 0, anyLong,
 			"How long a partition waits for a cleanly stopped broker to return with its disk. Then other brokers "+
 				"take it over from the bucket. After a crash, a partition that the bucket has whole does not wait. "+
-				"It needs feature level 4."),
+				"Nor does one of a topic with varve.replication.path=bucket and varve.replication.fallback=none, "+
+				"while another broker stays. It needs feature level 4."),
 		brokerNumber("varve.tier.merge.max.bytes.per.second", Long, "16777216", true, -1, anyLong,
 			"Most bytes per second that a broker reads and writes, together, to merge small segments in the bucket. "+
 				"-1: 16 MiB plus six times the rate of its uploads. 0: none are merged."),

@@ -28,8 +28,9 @@ import (
 var ErrDiskNeeded = errors.New("keep this broker's disks, and start it on them again")
 
 var (
-	errNotLed  = errors.New("this broker has not been able to lead the partition")
-	errOffline = errors.New("the partition is offline")
+	errNotLed      = errors.New("this broker has not been able to lead the partition")
+	errOffline     = errors.New("the partition is offline")
+	errLeaderAcked = errors.New("the bucket lacks records that were acknowledged with acks=1")
 )
 
 const (
@@ -50,7 +51,6 @@ func (s *Sequence) Drain(ctx context.Context, ship func() drain.Results) error {
 	causes, logged := drain.Results{}, time.Now()
 	for pause := settlePoll; ; pause = min(2*pause, maxDrainPause) {
 		shipped := ship()
-		s.uploadBacklogs(ctx, shipped)
 		still, err := s.resign(ctx, shipped)
 		if err == nil {
 			left = still
@@ -71,29 +71,6 @@ func (s *Sequence) Drain(ctx context.Context, ship func() drain.Results) error {
 	}
 }
 
-// uploadBacklogs spares the next leaders a replay, once, and for up to a tenth of the timeout. Only a leader can
-// upload, so it comes before the final offsets. A stop that is late, hurried or behind keeps its time for these.
-func (s *Sequence) uploadBacklogs(ctx context.Context, shipped drain.Results) {
-	isBehind := func(r drain.Result) bool { return r.Err != nil }
-	if time.Now().After(s.uploadUntil) || slices.ContainsFunc(slices.Collect(maps.Values(shipped)), isBehind) {
-		return
-	}
-	s.uploadUntil = time.Time{}
-
-	// After a deadline, unlike after a cancellation, uploads would take time to delete their objects.
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	go func() {
-		defer cancel()
-		select {
-		case <-time.After(s.cfg.Timeout / 10):
-		case <-s.cfg.Hurry:
-		case <-ctx.Done():
-		}
-	}()
-	s.cfg.Tier.UploadBacklogs(ctx)
-}
-
 // resign returns the partitions that still depend on this broker's disks.
 func (s *Sequence) resign(ctx context.Context, shipped drain.Results) ([]*metadata.Partition, error) {
 	if err := s.cfg.Publisher.Refresh(ctx); err != nil {
@@ -102,22 +79,37 @@ func (s *Sequence) resign(ctx context.Context, shipped drain.Results) ([]*metada
 	if _, err := s.removeSlowFollowers(ctx); err != nil {
 		return nil, err
 	}
-	im := s.cfg.Publisher.Image()
-	r := cluster.Resignation{ID: s.cfg.Self, Epoch: s.cfg.Node.Epoch(), Shipped: shipped,
-		Takeover: im.CheckLevel(feature.Takeover) == nil, BucketInSync: im.CheckLevel(feature.BucketInSync) == nil}
-	for id, t := range im.Topics {
-		if !s.isShipped(s.cfg.Settings().Topic(t.Configs)) {
-			r.LocalOnly = append(r.LocalOnly, id)
-		}
-	}
 
-	left, err := s.cfg.Store.Resign(ctx, r)
+	left, err := s.cfg.Store.Resign(ctx, s.resignation(shipped))
 	if errors.Is(err, kerr.StaleBrokerEpoch) { // another process is this broker, and leads what it can
 		err = s.cfg.Publisher.Refresh(ctx)
 		left = slices.DeleteFunc(s.inSyncHere(s.cfg.Publisher.Image()),
 			func(p *metadata.Partition) bool { return p.Leader != metadata.NoBroker })
 	}
 	return slices.DeleteFunc(left, func(p *metadata.Partition) bool { return !s.isInSyncHere(p) }), err
+}
+
+// resignation returns what Postgres is to know of shipped. It gives an error to the partial results that leave out
+// records of acks=1, from before the bucket was in sync.
+func (s *Sequence) resignation(shipped drain.Results) cluster.Resignation {
+	for p, end := range s.leaderAcked {
+		if r := shipped[p.Key()]; r.IsPartial && r.End < end {
+			r.Err = cmp.Or(r.Err, errLeaderAcked)
+			shipped[p.Key()] = r
+		}
+	}
+
+	// Without the bucket no successor could serve, and this disk may be back sooner.
+	im := s.cfg.Publisher.Image()
+	r := cluster.Resignation{ID: s.cfg.Self, Epoch: s.cfg.Node.Epoch(), Shipped: shipped,
+		Takeover: im.CheckLevel(feature.Takeover) == nil, BucketInSync: im.CheckLevel(feature.BucketInSync) == nil,
+		ElectSuccessors: !s.isBucketAway}
+	for id, t := range im.Topics {
+		if !s.isShipped(s.cfg.Settings().Topic(t.Configs)) {
+			r.LocalOnly = append(r.LocalOnly, id)
+		}
+	}
+	return r
 }
 
 func (s *Sequence) isShipped(t *config.Topic) bool {

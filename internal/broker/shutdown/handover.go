@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+	"golang.org/x/sync/errgroup"
 
 	"varve/internal/base/wait"
 	"varve/internal/config/feature"
@@ -26,11 +27,11 @@ const (
 )
 
 // HandOver gives leaderships to the brokers that stay, and returns when these know that they lead. Meanwhile
-// this broker still serves, so that clients and followers hear from it who leads now. It takes less than half
+// this broker still serves, so that clients and followers hear from it who leads now. It takes at most 60%
 // of varve.shutdown.timeout.ms, and leaves to Drain what it has not achieved.
 func (s *Sequence) HandOver(ctx context.Context) {
 	tenth := s.cfg.Timeout / 10
-	s.uploadUntil = time.Now().Add(2 * tenth)
+	led := s.led()
 	step := func(limit time.Duration, f func(context.Context)) {
 		ctx, cancel := context.WithTimeout(ctx, limit)
 		defer cancel()
@@ -39,18 +40,36 @@ func (s *Sequence) HandOver(ctx context.Context) {
 	step(2*tenth, s.awaitPeers)
 
 	// Brokers that stop together do not hand over to each other. Retire repeats the mark if it fails here.
-	step(min(tenth/2, 2*time.Second), func(ctx context.Context) {
-		if s.cfg.Publisher.Refresh(ctx) == nil && s.cfg.Store.MarkShutdown(ctx, s.cfg.Self, s.cfg.Node.Epoch()) == nil {
-			_ = s.cfg.Publisher.Refresh(ctx)
-		}
-	})
+	var markErr error
+	step(min(tenth/2, 2*time.Second), func(ctx context.Context) { markErr = s.markShutdown(ctx) })
 
 	s.stopLeaderAcks()
-
-	// The next leaders may crash before they ship these records. Drain reports a failure.
-	step(min(tenth/2, time.Second), func(ctx context.Context) { _ = s.cfg.Tier.ShipTail(ctx) })
+	step(min(tenth/2, time.Second), s.shipTail)
+	if markErr == nil { // otherwise writes would wait for a resignation that is unlikely to succeed
+		step(tenth, s.handOverStrict)
+	}
 	step(tenth, s.awaitFollowers)
-	step(tenth, s.retire)
+	step(tenth, func(ctx context.Context) { s.retire(ctx, led) })
+}
+
+func (s *Sequence) markShutdown(ctx context.Context) error {
+	if err := s.cfg.Publisher.Refresh(ctx); err != nil {
+		return err
+	}
+	if err := s.cfg.Store.MarkShutdown(ctx, s.cfg.Self, s.cfg.Node.Epoch()); err != nil {
+		return err
+	}
+	return s.cfg.Publisher.Refresh(ctx)
+}
+
+// shipTail ships records now, since the next leaders may crash before they do. Drain reports a failure.
+func (s *Sequence) shipTail(ctx context.Context) {
+	var requests errgroup.Group
+	requests.Go(func() error { return s.cfg.Tier.ShipTail(ctx) })
+	if s.cfg.HasBucket { // an idle broker ships nothing, and would not notice that the bucket is away
+		requests.Go(func() error { return s.cfg.Tier.ProveOwnership(ctx) })
+	}
+	s.isBucketAway = requests.Wait() != nil
 }
 
 // awaitPeers waits until each live broker has responded or is fenced. Otherwise one that has just crashed could
@@ -135,8 +154,8 @@ func (s *Sequence) awaitRejoin(ctx context.Context, tps []metadata.TopicPartitio
 	}
 }
 
-func (s *Sequence) retire(ctx context.Context) {
-	led := s.led()
+// retire hands partitions to their followers. led is how many this broker led when its stop began.
+func (s *Sequence) retire(ctx context.Context, led int) {
 	shrunk, err := s.removeSlowFollowers(ctx)
 	if err == nil {
 		s.awaitRejoin(ctx, shrunk)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"varve/commitlog"
+	"varve/internal/bucket/drain"
 	"varve/internal/config"
 	"varve/internal/store/cluster"
 	"varve/membership"
@@ -26,7 +27,8 @@ type Store interface {
 // Tier is what a stopping broker needs of tiering.Manager, which documents the methods.
 type Tier interface {
 	ShipTail(ctx context.Context) error
-	UploadBacklogs(ctx context.Context)
+	ProveOwnership(ctx context.Context) error
+	PauseShipping(ctx context.Context, tps []metadata.TopicPartition) drain.Results
 	Evicted() bool
 }
 
@@ -45,15 +47,14 @@ type Config struct {
 	// Probe finds out how another broker is. It returns within ctx.
 	Probe  func(ctx context.Context, b *metadata.Broker) membership.Vital
 	Logger *slog.Logger
-	// Hurry is closed when the stop is hurried. It may be nil.
-	Hurry <-chan struct{}
 }
 
 // A Sequence is one stop of a broker. Its steps are HandOver, Drain and WarnOfLocalTopics, one after the other.
 type Sequence struct {
-	cfg         Config
-	leaderAcked map[*replica.Partition]int64 // end offsets of acks=1; set by HandOver
-	uploadUntil time.Time                    // no uploads begin later; set by HandOver, and zero after them
+	cfg           Config
+	leaderAcked   map[*replica.Partition]int64 // end offsets of acks=1; set by HandOver
+	isBucketAway  bool                         // it has not responded in time; set by HandOver
+	hasLeftBucket bool                         // see HasLeftBucket
 }
 
 // New returns a Sequence that has taken no step yet.

@@ -13,6 +13,9 @@ type Result struct {
 	End, HighWatermark int64
 	Err                error // why the bucket lacks records below End; nil: it has them all
 	Permanent          bool  // a retry would not help
+	// IsPartial says that the bucket has the log only up to End, and that the rest was not acknowledged. That holds
+	// only while the topic has no fallback, and the bucket is in the ISR.
+	IsPartial bool
 }
 
 // Results has an entry for each tiered or compacted partition that the broker leads.

@@ -12,6 +12,7 @@ import (
 
 	"varve/internal/base/jobs"
 	"varve/internal/config/feature"
+	"varve/internal/replication/bucketpath"
 	"varve/metadata"
 )
 
@@ -161,7 +162,12 @@ func (w *watcher) due(now time.Time) (due []*metadata.Partition) {
 
 // isAwaited reports whether a broker is still registered with a disk that has all records of p. If the bucket has them
 // too, only one that has stopped counts: it is likely to be restarting, while a crash has cost enough time already.
+// Strict topics wait for no disk while another broker stays.
 func isAwaited(p *metadata.Partition, im *metadata.Image) bool {
+	if bucketpath.StaysInSync(im, p.TopicPartition) && hasLiveBroker(im) {
+		return false
+	}
+
 	for i, id := range p.Replicas {
 		b := im.Brokers[id]
 		if b == nil || p.BucketInSync && !b.InShutdown {
@@ -169,6 +175,15 @@ func isAwaited(p *metadata.Partition, im *metadata.Image) bool {
 		}
 		if (slices.Contains(p.ISR, id) || slices.Contains(p.ELR, id)) &&
 			(p.Dirs[i] == uuid.Nil || slices.Contains(b.Dirs, p.Dirs[i])) {
+			return true
+		}
+	}
+	return false
+}
+
+func hasLiveBroker(im *metadata.Image) bool {
+	for id := range im.Brokers {
+		if im.Live(id) {
 			return true
 		}
 	}

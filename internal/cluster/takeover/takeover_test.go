@@ -9,6 +9,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"varve/internal/config"
 	"varve/internal/config/feature"
 	"varve/metadata"
 )
@@ -36,6 +37,12 @@ func TestWhenAPartitionStopsWaitingForItsDisk(t *testing.T) {
 			im.Partition(metadata.TopicPartition{}).BucketInSync = true
 			im.Brokers[1].InShutdown = true
 		}, 10 * time.Second},
+		"stopped, and strict": {func(_ *Config, im *metadata.Image) {
+			im.Partition(metadata.TopicPartition{}).BucketInSync = true
+			im.Topics[metadata.TopicID{}].Configs = map[string]string{config.ReplicationPath: "bucket",
+				config.ReplicationFallback: "none"}
+			im.Brokers[1].InShutdown = true
+		}, settleTime},
 		"new pool": {func(c *Config, _ *metadata.Image) { c.EmptyDisk = true }, settleTime},
 		"level 3":  {func(_ *Config, im *metadata.Image) { im.BrokerConfigs[-2][feature.Name] = "3" }, never},
 		"standby":  {func(c *Config, _ *metadata.Image) { c.IsController = func() bool { return false } }, never},

@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"context"
-	"slices"
 
 	"github.com/jackc/pgx/v5"
 
@@ -45,21 +44,33 @@ func permitChanges(ctx context.Context, tx pgx.Tx, locked []*metadata.Partition,
 		return changes, nil
 	}
 
-	topics, _ := keysOf(locked)
-	rows, err := tx.Query(ctx, `SELECT topic_id FROM topic AS p WHERE topic_id = ANY ($1) AND `+isStrict, topics)
-	if err != nil {
-		return nil, err
-	}
-	strict, err := pgx.CollectRows(rows, pgx.RowTo[metadata.TopicID])
+	strict, err := strictTopics(ctx, tx, locked)
 	if err != nil {
 		return nil, err
 	}
 
 	permitted := make([]metadata.ISRChange, len(changes))
 	for i, c := range changes {
-		permitted[i] = bucketisr.Permit(withBucket[c.TopicPartition], c, slices.Contains(strict, c.TopicID))
+		permitted[i] = bucketisr.Permit(withBucket[c.TopicPartition], c, strict[c.TopicID])
 	}
 	return permitted, nil
+}
+
+// strictTopics returns those topics of partitions that replicate through the bucket without a fallback.
+func strictTopics(ctx context.Context, tx pgx.Tx, partitions []*metadata.Partition) (map[metadata.TopicID]bool, error) {
+	topics, _ := keysOf(partitions)
+	rows, err := tx.Query(ctx, `SELECT topic_id FROM topic AS p WHERE topic_id = ANY ($1) AND `+isStrict, topics)
+	if err != nil {
+		return nil, err
+	}
+
+	strict := map[metadata.TopicID]bool{}
+	var id metadata.TopicID
+	_, err = pgx.ForEachRow(rows, []any{&id}, func() error {
+		strict[id] = true
+		return nil
+	})
+	return strict, err
 }
 
 // RemoveBucketAfterFailover takes the bucket out of every ISR from which a lost commit may have taken it: only that

@@ -42,7 +42,7 @@ func (s *Store) ShrinkToLeader(ctx context.Context, id metadata.BrokerID, epoch 
 	})
 }
 
-// A Resignation is what a stopping broker knows when it acknowledges no more writes.
+// A Resignation is what a stopping broker knows of partitions whose writes it acknowledges no more.
 type Resignation struct {
 	ID      metadata.BrokerID
 	Epoch   metadata.BrokerEpoch
@@ -53,10 +53,15 @@ type Resignation struct {
 	Takeover bool
 	// BucketInSync says that it lets the bucket join the ISR.
 	BucketInSync bool
+	// OnlyShipped leaves the partitions alone that are not in Shipped. The broker may still acknowledge their writes.
+	OnlyShipped bool
+	// ElectSuccessors has brokers that stay take the partitions of strict topics over from the bucket at once.
+	ElectSuccessors bool
 }
 
 // Resign hands each partition that a stopping broker leads to an in-sync replica or, with its final offset,
 // to the bucket. The broker also becomes the leader of offline partitions that it is in sync for, to ship them.
+// Successors are elected in the same transaction, so these partitions are never seen without a leader.
 //
 // It returns the broker's partitions that have neither another leader nor a final offset. Repeating it is
 // harmless. It fails with STALE_BROKER_EPOCH if another process has taken over.
@@ -76,6 +81,11 @@ func (s *Store) Resign(ctx context.Context, r Resignation) (left []*metadata.Par
 		if err != nil {
 			return false, err
 		}
+		partitions = slices.DeleteFunc(partitions, r.leavesAlone)
+		strict, err := strictTopics(ctx, tx, partitions)
+		if err != nil {
+			return false, err
+		}
 		known, err := finalOffsets(ctx, tx, r.ID)
 		if err != nil {
 			return false, err
@@ -85,7 +95,7 @@ func (s *Store) Resign(ctx context.Context, r Resignation) (left []*metadata.Par
 			return false, err
 		}
 
-		plan := r.plan(partitions, known, brokers, minISR)
+		plan := r.plan(partitions, known, strict, brokers, minISR)
 		if left = plan.left; len(plan.changed) == 0 && self.InShutdown {
 			return false, nil
 		}
@@ -100,19 +110,44 @@ func (s *Store) Resign(ctx context.Context, r Resignation) (left []*metadata.Par
 		if err != nil {
 			return false, err
 		}
-		return true, setFinalOffsets(ctx, tx, plan.finished, plan.offsets)
+		err = setFinalOffsets(ctx, tx, plan.finished, plan.offsets)
+		if err != nil || !r.ElectSuccessors || !r.Takeover {
+			return true, err
+		}
+
+		self.InShutdown = true // it is no successor of its own
+		_, err = electFromBucket(ctx, tx, plan.offlineOf(strict), brokers)
+		return true, err
 	})
 	return left, err
 }
 
+func (r Resignation) leavesAlone(p *metadata.Partition) bool {
+	_, isShipped := r.Shipped[p.TopicPartition]
+	return r.OnlyShipped && !isShipped
+}
+
 type resignationPlan struct {
 	changed, left, finished []*metadata.Partition
-	offsets                 []int64 // of finished
+	offsets                 []int64                          // of finished
+	isFinal                 map[metadata.TopicPartition]bool // the partition has a final offset afterwards
+}
+
+// offlineOf returns the partitions of these topics that have lost their leader. Each has a final offset.
+func (plan resignationPlan) offlineOf(topics map[metadata.TopicID]bool) (offline []*metadata.Partition) {
+	for _, p := range plan.changed {
+		if p.Leader == metadata.NoBroker && plan.isFinal[p.TopicPartition] && topics[p.TopicID] {
+			offline = append(offline, p)
+		}
+	}
+	return offline
 }
 
 // plan decides a resignation. known has the final offsets of takeovers that the broker has not completed.
 func (r Resignation) plan(partitions []*metadata.Partition, known map[metadata.TopicPartition]int64,
-	brokers image.BrokersByID, minISR func(metadata.TopicID) int) (plan resignationPlan) {
+	strict map[metadata.TopicID]bool, brokers image.BrokersByID,
+	minISR func(metadata.TopicID) int) (plan resignationPlan) {
+	plan.isFinal = map[metadata.TopicPartition]bool{}
 	as := func(stopping, fenced bool) image.BrokersByID {
 		all, self := maps.Clone(brokers), *brokers[r.ID]
 		self.InShutdown, self.Fenced = stopping, fenced
@@ -126,6 +161,8 @@ func (r Resignation) plan(partitions []*metadata.Partition, known map[metadata.T
 		next := metadata.WithoutBroker(p, r.ID, stopping, need, false)
 		shipped, isLed := r.Shipped[p.TopicPartition]
 		_, isFinal := known[p.TopicPartition]
+		plan.isFinal[p.TopicPartition] = isFinal
+		hasAllAcknowledged := !shipped.IsPartial || p.BucketInSync && strict[p.TopicID]
 		switch {
 		case next.Leader == metadata.NoBroker && !isFinal:
 			next = metadata.Elect(next, live, metadata.KeepLeader, false, need)
@@ -133,12 +170,13 @@ func (r Resignation) plan(partitions []*metadata.Partition, known map[metadata.T
 		case next.Leader != r.ID:
 		case isFinal: // completing the takeover would clear the offset
 			next = metadata.WithoutBroker(p, r.ID, gone, need, false)
-		case isLed && shipped.Err == nil && shipped.LeaderEpoch == p.LeaderEpoch:
+		case isLed && shipped.Err == nil && shipped.LeaderEpoch == p.LeaderEpoch && hasAllAcknowledged:
 			next = metadata.WithoutBroker(p, r.ID, gone, need, false)
 			if shipped.HighWatermark < shipped.End && r.Takeover && slices.Contains(next.ISR, r.ID) {
 				next.ISR, next.ELR = []metadata.BrokerID{r.ID}, nil // the others may lack records of acks=1
 			}
 			next.BucketInSync = r.BucketInSync
+			plan.isFinal[p.TopicPartition] = true
 			plan.finished, plan.offsets = append(plan.finished, next), append(plan.offsets, shipped.End)
 		default:
 			plan.left = append(plan.left, next)

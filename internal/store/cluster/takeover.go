@@ -174,7 +174,9 @@ func (s *Store) TakeoverEpochs(ctx context.Context) (all map[metadata.TopicParti
 	err = s.db.Query(ctx, db.BrokerOp("read takeovers"), func(ctx context.Context, q db.Querier) error {
 		all, err = byPartition[int32](ctx, q, `SELECT topic_id, partition, takeover_epoch FROM partition
 			WHERE takeover_epoch >= 0 AND recovery = 0
-				AND (topic_id, partition) NOT IN (SELECT topic_id, partition FROM partition_loss)`)
+				AND (topic_id, partition) NOT IN (SELECT topic_id, partition FROM partition_loss)
+				AND (topic_id, partition) NOT IN (SELECT topic_id, partition FROM damaged_segment
+					JOIN remote_segment USING (segment_id))`)
 		return err
 	})
 	return all, err

@@ -32,7 +32,7 @@ type demand struct {
 // demands returns what led has to ship, the smallest first, and about how many bytes that is.
 func (s *stream) demands(im *metadata.Image, led []*progress) (all []demand, bytes int64) {
 	for _, p := range led {
-		if im.Partition(p.Key()) == nil {
+		if im.Partition(p.Key()) == nil || s.isPaused(p) {
 			continue
 		}
 		o := p.Offsets()

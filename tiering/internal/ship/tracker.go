@@ -44,6 +44,8 @@ type tracker struct {
 	resumed  atomic.Bool // the report of this broker's previous process was read
 	forced   atomic.Bool // see Shipper.Force
 	draining atomic.Bool // see Shipper.Drain
+	// paused has the leader epochs of Shipper.Pause. The map is replaced, never changed.
+	paused atomic.Pointer[map[metadata.TopicPartition]int32]
 
 	hub     *bucketpath.Hub
 	streams []*stream
