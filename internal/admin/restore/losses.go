@@ -2,6 +2,8 @@ package restore
 
 import (
 	"context"
+	"maps"
+	"slices"
 
 	"varve/internal/store/losses"
 )
@@ -26,5 +28,5 @@ func (r *run) recordLosses(ctx context.Context) error {
 				End: &h.To, Cause: losses.Gap})
 		}
 	}
-	return r.store.PlanRestoredLogs(ctx, !r.Clone, gaps)
+	return r.store.PlanRestoredLogs(ctx, !r.Clone, gaps, slices.Collect(maps.Keys(r.complete))...)
 }

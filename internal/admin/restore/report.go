@@ -77,6 +77,7 @@ type remnant struct {
 	Start     int64  `json:"first_offset"`
 	End       int64  `json:"end_offset"`
 	Newest    *int64 `json:"newest_timestamp"`
+	Complete  bool   `json:"complete"` // it has lost nothing
 }
 
 // A LostRead is a postgres.SetBack.
@@ -163,17 +164,13 @@ func (report *Report) addHoles(ctx context.Context, store *postgres.Store, d bac
 	return nil
 }
 
-// addRemnants says where each partition ends if no disk has more of it. Nobody knows how many
+// addRemnants says where each partition ends if no disk has more of it. Unless it is complete, nobody knows how many
 // records came later.
-func (report *Report) addRemnants(ctx context.Context, store *postgres.Store) error {
-	im, err := store.Snapshot(ctx)
-	if err != nil {
-		return err
-	}
-	all, err := store.Remnants(ctx)
+func (report *Report) addRemnants(im *metadata.Image, all []postgres.Remnant,
+	complete map[metadata.TopicPartition]bool) error {
 	all = slices.DeleteFunc(all, func(r postgres.Remnant) bool { return im.ByName[r.Topic].IsInternal() })
-	if err != nil || len(all) == 0 {
-		return err
+	if len(all) == 0 {
+		return nil
 	}
 
 	type partition struct {
@@ -201,9 +198,13 @@ func (report *Report) addRemnants(ctx context.Context, store *postgres.Store) er
 		if missing != "" {
 			lost = missing + " unless their objects return; " + lost
 		}
+		isComplete := complete[partitionNamed(im, r.Topic, r.Partition)]
+		if isComplete {
+			lost = "nothing"
+		}
 		fmt.Fprintf(table, "%s\t%d\t%s\t%s\n", r.Topic, r.Partition, cmp.Or(back, "nothing"), lost)
 		report.Remnants = append(report.Remnants, remnant{r.Topic, r.Partition, r.Start, r.End,
-			nilIfNegative(r.Newest)})
+			nilIfNegative(r.Newest), isComplete})
 	}
 	if err := table.Flush(); err != nil {
 		return err
@@ -212,11 +213,17 @@ func (report *Report) addRemnants(ctx context.Context, store *postgres.Store) er
 	return nil
 }
 
+// isComplete reports whether there are partitions, and all are known to have lost nothing.
+func (report *Report) isComplete() bool {
+	mayLose := func(r remnant) bool { return !r.Complete }
+	return len(report.Remnants) > 0 && !slices.ContainsFunc(report.Remnants, mayLose)
+}
+
 // sayCleanStop says when the partitions had no later records. The bucket cannot prove that: brokers may have started
 // again after their last backup.
 func (report *Report) sayCleanStop() {
 	isWhole := report.Err() == nil && len(report.Tails.Gaps) == 0 && len(report.LeftAlone) == 0
-	if isWhole && len(report.Remnants) > 0 {
+	if isWhole && len(report.Remnants) > 0 && !report.isComplete() {
 		report.say("if all brokers had stopped with status 0, topics with uploads had no later records, and have " +
 			"lost nothing")
 	}

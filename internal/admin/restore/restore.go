@@ -217,20 +217,34 @@ func (o Options) destination() tiering.Bucket {
 }
 
 // giveUpDisks has all partitions and groups go on from what the bucket has.
-func giveUpDisks(ctx context.Context, store *postgres.Store, report *Report) error {
-	if err := store.GiveUpDisks(ctx); err != nil {
-		return err
-	}
-	if err := report.addRemnants(ctx, store); err != nil {
+func (r *run) giveUpDisks(ctx context.Context) error {
+	if err := r.store.GiveUpDisks(ctx); err != nil {
 		return err
 	}
 
 	// Groups may have read records that only the disks had. Their clients would ask for offsets
 	// that do not exist any more.
-	back, err := store.SetBackOffsets(ctx)
+	back, err := r.store.SetBackOffsets(ctx)
 	if err != nil {
 		return err
 	}
-	report.addSetBack(back)
+
+	im, err := r.store.Snapshot(ctx)
+	if err != nil {
+		return err
+	}
+	remnants, err := r.store.Remnants(ctx)
+	if err != nil {
+		return err
+	}
+	r.complete, err = r.findComplete(ctx, im, remnants, back)
+	if err != nil {
+		return err
+	}
+	if err := r.report.addRemnants(im, remnants, r.complete); err != nil {
+		return err
+	}
+	r.sayComplete()
+	r.report.addSetBack(back)
 	return nil
 }

@@ -29,10 +29,11 @@ type run struct {
 	survey  *backup.Survey
 	report  *Report
 
-	store       *postgres.Store          // set by backups
-	differences backup.Differences       // set by segments
-	shipped     *tails                   // set by segments
-	replayed    []metadata.RemoteSegment // set by tails
+	store       *postgres.Store                  // set by backups
+	differences backup.Differences               // set by segments
+	shipped     *tails                           // set by segments
+	replayed    []metadata.RemoteSegment         // set by tails
+	complete    map[metadata.TopicPartition]bool // the partitions that have lost nothing; set by topics
 }
 
 // kinds restores each kind of state, in the inventory's order.
@@ -139,13 +140,13 @@ func (r *run) topics(ctx context.Context) error {
 	if err := adoptUndeletions(ctx, r.store, im, d, r.shipped, r.report); err != nil {
 		return err
 	}
-	if err := giveUpDisks(ctx, r.store, r.report); err != nil {
+	if err := r.giveUpDisks(ctx); err != nil {
 		return err
 	}
 	if !r.Clone && r.Until.IsZero() {
 		r.report.sayCleanStop()
 	}
-	if !r.Clone { // the source's producers are not concerned
+	if !r.Clone && !r.report.isComplete() { // the source's producers are not concerned
 		r.report.say("restart the producers that have kept running: idempotent ones may be refused with " +
 			"OUT_OF_ORDER_SEQUENCE_NUMBER, if their last batches are lost")
 	}

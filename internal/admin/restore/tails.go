@@ -42,6 +42,7 @@ type tails struct {
 	recovery *commits.Recovery
 	store    tailStore
 	backup   tiering.ReplayVersion
+	image    *metadata.Image // of the backup
 	// undo says that an earlier backup was asked for. Then tails only add topics, partitions and records:
 	// a later deletion or setting may be the mistake.
 	undo bool
@@ -61,7 +62,8 @@ func (o Options) readTails(ctx context.Context, store tailStore, report *Report)
 	if err != nil {
 		return nil, err
 	}
-	t := &tails{store: store, backup: tiering.ReplayVersion{Metadata: im.Version}, undo: !o.Until.IsZero()}
+	t := &tails{store: store, backup: tiering.ReplayVersion{Metadata: im.Version}, image: im,
+		undo: !o.Until.IsZero()}
 	if t.recovery, err = o.newRecovery(ctx, report, rank); err != nil {
 		return nil, err
 	}

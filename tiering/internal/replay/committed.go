@@ -32,3 +32,40 @@ func CommittedEnd(x *Index, tp metadata.TopicPartition, rank int, reported int64
 	}
 	return end
 }
+
+// AcknowledgedEnd returns how far the log of tp has to reach at least. isAll says that the bucket was given all that
+// was acknowledged: as last stated, it was in the ISR of a strict topic, which it cannot leave. backup is the version
+// of the restored metadata, and staysInSync says whether these state that.
+func (x *Index) AcknowledgedEnd(tp metadata.TopicPartition, backup Version, staysInSync bool) (end int64, isAll bool) {
+	var inSyncAt, doubtedAt Version
+	if staysInSync {
+		inSyncAt = backup
+	} else {
+		doubtedAt = backup
+	}
+
+	if t := x.topics[tp.TopicID]; t != nil {
+		doubtedAt = later(doubtedAt, t.notStrictAt)
+	}
+	if l := x.logs[tp]; l != nil {
+		inSyncAt = later(inSyncAt, l.inSyncAt)
+		doubtedAt = later(doubtedAt, l.notInSyncAt)
+		end = CommittedEnd(x, tp, l.leaders[0].Rank, 0, 0)
+	}
+	return end, inSyncAt.After(doubtedAt)
+}
+
+func (l *shippedLog) noteInSync(isInSync bool, at Version) {
+	if isInSync {
+		l.inSyncAt = later(l.inSyncAt, at)
+	} else {
+		l.notInSyncAt = later(l.notInSyncAt, at)
+	}
+}
+
+func later(a, b Version) Version {
+	if a.After(b) {
+		return a
+	}
+	return b
+}

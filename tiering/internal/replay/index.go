@@ -14,6 +14,7 @@ import (
 	"varve/internal/base/memory"
 	"varve/internal/base/spill"
 	"varve/internal/bucket/objstore"
+	"varve/internal/replication/bucketpath"
 	"varve/internal/replication/commits"
 	"varve/metadata"
 	"varve/tiering/internal/manifest"
@@ -86,6 +87,7 @@ type Topic struct {
 	HasRecords  bool
 
 	statedAt, visibleAt Version
+	notStrictAt         Version // the latest at which the bucket could leave its ISRs
 }
 
 // A Leader is what one leader of a partition has shipped in one epoch.
@@ -106,6 +108,9 @@ type shippedLog struct {
 	number  uint32
 	leaders []*writer // the latest first
 	slices  []*slice  // only during withSlices; none is empty
+
+	// The latest versions at which a slice has stated that the bucket is in the ISR, and at which one has not.
+	inSyncAt, notInSyncAt Version
 }
 
 // ReadIndex lists the tail objects and reads their directories. It fails if the store does not respond,
@@ -228,6 +233,7 @@ func (x *Index) add(at tail.Info, o *tail.Object) {
 			continue
 		}
 		l := x.logOf(s.Key())
+		l.noteInSync(s.InSync, Version{rank, o.MetadataVersion})
 		leader := x.addLeader(l, rank, s)
 		if !slices.Contains(leader.streams, at.Stream) {
 			leader.streams = append(leader.streams, at.Stream)
@@ -263,6 +269,9 @@ func (x *Index) addTopic(stated tail.Topic, v Version) {
 		t.Topic, t.statedAt = stated, v
 	}
 	t.Name = name
+	if !bucketpath.IsStrict(stated.Configs) && v.After(t.notStrictAt) {
+		t.notStrictAt = v
+	}
 	visible := cmp.Or(stated.FormerName, stated.Name)
 	if !metadata.IsHidden(visible) && (t.VisibleName == "" || v.After(t.visibleAt)) {
 		t.VisibleName, t.visibleAt = visible, v

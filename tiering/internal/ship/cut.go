@@ -27,6 +27,7 @@ type demand struct {
 	*progress
 	from, to, bytes int64
 	highWatermark   int64
+	isInSync        bool // see tail.Slice
 }
 
 // demands returns what led has to ship, the smallest first, and about how many bytes that is.
@@ -37,7 +38,7 @@ func (s *stream) demands(im *metadata.Image, led []*progress) (all []demand, byt
 		}
 		o := p.Offsets()
 		d := demand{progress: p, from: max(s.cutOf(p).end, p.shipped().offset, o.LocalStart),
-			highWatermark: o.HighWatermark}
+			highWatermark: o.HighWatermark, isInSync: im.Partition(p.Key()).BucketInSync}
 		if d.to = max(d.from, o.HighWatermark); s.draining.Load() {
 			d.to = max(d.from, o.End)
 		} else if s.urgent {
@@ -122,7 +123,7 @@ func (s *stream) read(d demand, share int64, buf []byte) (slice tail.Slice, err 
 	l := d.Log()
 	slice = tail.Slice{TopicID: d.Key().TopicID, Partition: d.Key().Partition, LeaderEpoch: d.epoch,
 		Opening: !s.cutOf(d.progress).opened, BaseOffset: d.from, EndOffset: d.from,
-		LogStart: l.LogStart(), Committed: d.highWatermark, Epochs: l.Epochs()}
+		LogStart: l.LogStart(), Committed: d.highWatermark, InSync: d.isInSync, Epochs: l.Epochs()}
 
 	covered := min(d.from, s.Coverages.Get(d.Key()).SharedWith(slice.Epochs).To)
 	slice.Epochs = epochsFrom(slice.Epochs, covered)

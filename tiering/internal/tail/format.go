@@ -78,6 +78,8 @@ type Slice struct {
 	EndOffset   int64            `json:"end_offset"`
 	LogStart    int64            `json:"log_start"`
 	Committed   int64            `json:"committed,omitempty"` // the writer's high watermark; 0 up to release 0.4.0
+	// InSync says that the bucket was in the ISR at the object's MetadataVersion. It is false up to release 0.5.0.
+	InSync bool `json:"in_sync,omitempty"`
 	// Epochs is the writer's history up to LeaderEpoch, which may begin above EndOffset. It goes back
 	// at least to the last record that segments had, if the log knew that one.
 	Epochs []commitlog.EpochEntry `json:"epochs"`
