@@ -83,19 +83,21 @@ func handleProduce(ctx context.Context, s *Server, r *request) reply {
 	}
 
 	// The log has the records, so the request gives its memory back before they are acknowledged.
-	end := s.countWaiting(r, x.bucketBytes)
+	end := s.countWaiting(r, x)
 	return reply{requestDone: true, acknowledgement: &acknowledgement{pending: pending, produce: x, timeout: timeout,
 		end: end}}
 }
 
 // countWaiting notes for varve doctor whether the bucket's latency holds a producer back.
-func (s *Server) countWaiting(r *request, bucketBytes int) (end func()) {
-	if bucketBytes == 0 {
+func (s *Server) countWaiting(r *request, x *pendingProduce) (end func()) {
+	if x.bucketBytes == 0 {
 		return func() {}
 	}
-	if r.connection.window.Begin(bucketBytes) {
+
+	cause := r.connection.window.Begin(x.bucketBytes, x.partitions)
+	if cause != bucketpath.NotHeldBack {
 		name := fmt.Sprintf("%.60q from %s", r.clientID, r.clientHost)
-		s.cfg.Hub.Producers.Add(name, s.now())
+		s.cfg.Hub.Producers.Add(name, cause, s.now())
 	}
 	return r.connection.window.End
 }

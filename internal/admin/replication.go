@@ -17,9 +17,10 @@ import (
 	"varve/metadata"
 )
 
-// SlowProducers returns the clients that replication through the bucket has held back lately, and an error if some
+// ReplicationFacts returns what each live broker says about replication through the bucket, and an error if some
 // broker does not tell. It connects as a broker with cfg does.
-func SlowProducers(ctx context.Context, cfg *config.Broker, im *metadata.Image) (names []string, failed error) {
+func ReplicationFacts(ctx context.Context, cfg *config.Broker, im *metadata.Image) (
+	all []health.ReplicationFacts, failed error) {
 	ask, end := askAsBroker(cfg, im)
 	defer end()
 	for id := range im.Brokers {
@@ -31,10 +32,10 @@ func SlowProducers(ctx context.Context, cfg *config.Broker, im *metadata.Image) 
 		if err := protocol.AskHealth(ctx, send, protocol.BrokerHealth, &facts); err != nil {
 			failed = fmt.Errorf("broker %d: %w", id, err)
 		} else if facts.Replication != nil {
-			names = append(names, facts.Replication.SlowProducers...)
+			all = append(all, *facts.Replication)
 		}
 	}
-	return slices.Compact(slices.Sorted(slices.Values(names))), failed
+	return all, failed
 }
 
 // addReplication compares the paths of the topics that cross zones or use the bucket; with all, of any that can.

@@ -45,9 +45,10 @@ func (b *broker) probeAccess(_ context.Context, write bool) error {
 
 func (b *broker) replicationFacts() *health.ReplicationFacts {
 	paths := b.paths()
+	slow, onePartition := b.replication.Producers.Names(time.Now())
 	return &health.ReplicationFacts{Fallback: slices.Collect(maps.Keys(paths[bucketpath.Fallback])),
 		Refusing:      slices.Collect(maps.Keys(paths[bucketpath.Refusing])),
-		SlowProducers: b.replication.Producers.Names(time.Now()), ByDefault: topicdefaults.ViaBucket(b.current()),
+		SlowProducers: slow, OnePartitionProducers: onePartition, ByDefault: topicdefaults.ViaBucket(b.current()),
 		NoFallback: topicdefaults.ViaBucket(b.current()) && b.current().BucketPath.DefaultFallback == "none",
 		CanFence:   b.canFence()}
 }

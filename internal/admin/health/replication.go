@@ -18,6 +18,8 @@ type ReplicationFacts struct {
 	Fallback      []metadata.TopicID `json:"fallback,omitempty"`
 	Refusing      []metadata.TopicID `json:"refusing,omitempty"`
 	SlowProducers []string           `json:"slowProducers,omitempty"`
+	// OnePartitionProducers are those of SlowProducers that larger batches would not help: see bucketpath.OnePartition.
+	OnePartitionProducers []string `json:"onePartitionProducers,omitempty"`
 	// ByDefault says that the broker gives new topics that path.
 	ByDefault bool `json:"byDefault,omitempty"`
 	// NoFallback says that it also gives them varve.replication.fallback=none.

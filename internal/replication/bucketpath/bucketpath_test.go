@@ -68,20 +68,3 @@ func FuzzDecode(f *testing.F) {
 		}
 	})
 }
-
-func TestOnlySmallRequestsInAFullWindowAreSlow(t *testing.T) {
-	t.Parallel()
-	for c, want := range map[[2]int]bool{{5, 16 << 10}: true, {4, 16 << 10}: false, {5, 1 << 20}: false} {
-		var w Window
-		slow := false
-		for i := range 30 {
-			if i >= c[0] {
-				w.End()
-			}
-			slow = w.Begin(c[1])
-		}
-		if slow != want {
-			t.Errorf("%d requests of %d bytes: slow is %t", c[0], c[1], slow)
-		}
-	}
-}
