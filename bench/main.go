@@ -146,7 +146,8 @@ func (o options) run() (err error) {
 			r, failed = o.measure(base, m)
 			r.err = failed
 			if own := map[string]*[]result{registryMeasure: &p.registry, tablesMeasure: &p.tables, agedMeasure: &p.aged,
-				mirrorMeasure().name: &p.mirror, pathsMeasure().name: &p.paths}[m.name]; own != nil {
+				mirrorMeasure().name: &p.mirror, pathsMeasure().name: &p.paths,
+				producersMeasure().name: &p.producers}[m.name]; own != nil {
 				*own = append(*own, r)
 			} else if m.operation != nil && m.operation.name != "" { // the others stand in their features' pages
 				p.rows = append(p.rows, r)

@@ -41,7 +41,7 @@ func pageMeasures() []measure {
 	return slices.Concat(sustained(), slowStoreLoads(),
 		[]measure{slowGroupMeasure(), bucketReplayMeasure(), searchMeasure()},
 		codecLoads(), transactionLoads(), slowDiskLoads(), queues(), registryMeasures(), tablesMeasures(),
-		agedMeasures(), operations(), []measure{mirrorMeasure(), pathsMeasure()})
+		agedMeasures(), operations(), []measure{mirrorMeasure(), pathsMeasure(), producersMeasure()})
 }
 
 // figures are the results of one run: unit in the name.

@@ -28,6 +28,7 @@ type page struct {
 	tables    []result
 	mirror    []result
 	paths     []result
+	producers []result
 	aged      []result
 }
 
@@ -116,6 +117,7 @@ func (p *page) renderParts(old string) (text string, err error) {
 		{tablesHeading, p.tables, p.renderTables},
 		{mirrorHeading, p.mirror, p.renderMirror},
 		{pathsHeading, p.paths, p.renderPaths},
+		{producersHeading, p.producers, p.renderProducers},
 		{agedHeading, p.aged, p.renderAged},
 	} {
 		section := sectionOf(old, part.heading)

@@ -33,8 +33,7 @@ var pathProducers = []struct {
 	tuned  string
 }{
 	{": Java, MB/s", produceWithJava, ""},
-	{": Java tuned, MB/s", produceWithJava,
-		"linger.ms=100 batch.size=1000000 max.request.size=8000000 buffer.memory=268435456"},
+	{": Java tuned, MB/s", produceWithJava, tunedJava},
 	{": librdkafka, MB/s", produceWithLibrdkafka, ""},
 	{": librdkafka tuned, MB/s", produceWithLibrdkafka, "linger.ms=100"},
 	{": franz-go, MB/s", produceWithFranz, ""},
@@ -75,14 +74,21 @@ func measurePaths(o options, dir string, report func(figures)) error {
 	return nil
 }
 
-// observe counts a request, and has PUTs take 100 ms in all.
+// observe counts a request, and slows it down.
 func (r *pathRun) observe(req *http.Request) {
 	if req.Method != http.MethodPut {
 		r.requests.gets.Add(1)
 		return
 	}
 	r.requests.puts.Add(1)
-	time.Sleep(100*time.Millisecond - storeDelay)
+	slowPuts(req)
+}
+
+// slowPuts has the PUTs of a slow store take 100 ms in all.
+func slowPuts(req *http.Request) {
+	if req.Method == http.MethodPut {
+		time.Sleep(100*time.Millisecond - storeDelay)
+	}
 }
 
 func (r *pathRun) measure(dir string) (err error) {

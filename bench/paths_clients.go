@@ -17,6 +17,14 @@ import (
 // clientTime is how long a library produces records of 1,000 bytes: the interval at which Java's tool reports.
 const clientTime = 5 * time.Second
 
+// tunedJava has the settings of bucketpath.Advice.
+const tunedJava = "linger.ms=100 batch.size=1000000 max.request.size=8000000 buffer.memory=268435456"
+
+// tunedFranz returns the options of bucketpath.Advice.
+func tunedFranz() []kgo.Opt {
+	return []kgo.Opt{kgo.ProducerLinger(100 * time.Millisecond), kgo.MaxBufferedRecords(100_000)}
+}
+
 // produceWithJava takes the tool's second interval, after a warm-up.
 func produceWithJava(o options, addr, topic string, settings []string) (float64, error) {
 	cmd := exec.Command(o.kafka, append([]string{"run", "org.apache.kafka.tools.ProducerPerformance",
@@ -53,7 +61,7 @@ func produceWithLibrdkafka(_ options, addr, topic string, settings []string) (fl
 func produceWithFranz(_ options, addr, topic string, settings []string) (float64, error) {
 	options := []kgo.Opt{kgo.SeedBrokers(addr), kgo.ProducerBatchCompression(kgo.NoCompression())}
 	if len(settings) > 0 {
-		options = append(options, kgo.ProducerLinger(100*time.Millisecond), kgo.MaxBufferedRecords(100_000))
+		options = append(options, tunedFranz()...)
 	}
 	client, err := kgo.NewClient(options...)
 	if err != nil {
