@@ -14,7 +14,7 @@ import (
 const Advice = `The bucket delays each acknowledgement by half a second or more, so default producers are slow.
 Give direct topics a producer of their own, and set:
   Java         linger.ms=100 batch.size=1000000 max.request.size=8000000 buffer.memory=268435456
-  librdkafka   keep linger.ms and batch.size. With idempotence it serves 20 partitions a second on a broker, so choose:
+  librdkafka   keep linger.ms and batch.size. With idempotence it serves 20 partitions a second on a broker. Choose
                few partitions, sticky.partitioning.linger.ms=1000 for records without keys, or no idempotence
   franz-go     ProducerLinger(100*time.Millisecond), MaxBufferedRecords(100000)
   others       linger for 100 ms, batch 256 KiB or more, and do not wait for each record

@@ -23,20 +23,20 @@ const (
 const (
 	window     = 5         // requests that an idempotent producer keeps in flight
 	smallBatch = 256 << 10 // bytes
-	minFull    = 10        // times that a window must fill
-	maxTurnGap = 4 * window
+	minFull    = 10        // times in a row that a window must fill
+	// Requests between two such times. Turns get more, because a partition may come twice in one window.
+	maxSmallGap, maxTurnGap = window, 4 * window
 )
 
 // A Window counts the Produce requests of a connection that wait for the bucket. Only End may be called concurrently.
 type Window struct {
-	waiting   atomic.Int32
-	isWider   bool // more than window requests have waited at once
-	fullSmall int  // times that it was full since the last large request
+	waiting  atomic.Int32
+	isWider  bool                            // more than window requests have waited at once
+	combines bool                            // a request has had several partitions
+	recent   [window]metadata.TopicPartition // of the last requests, oldest first
 
-	combines  bool                            // a request has had several partitions
-	recent    [window]metadata.TopicPartition // of the last requests, oldest first
-	fullTurns int                             // times that it was full of different partitions, with short gaps
-	turnGap   int                             // requests since the last such time; maxTurnGap are short
+	small streak // of full windows since the last large request
+	turns streak // of full windows whose partitions all differ
 }
 
 // Begin counts a request with so many bytes of records for these partitions, of which there is at least one. If the
@@ -45,15 +45,23 @@ func (w *Window) Begin(bytes int, partitions []metadata.TopicPartition) Cause {
 	waiting := w.waiting.Add(1)
 	isFull := waiting == window
 	w.isWider = w.isWider || waiting > window
-	w.countSmall(bytes, isFull)
-	w.countTurns(partitions, isFull)
+
+	w.combines = w.combines || len(partitions) > 1
+	copy(w.recent[:], w.recent[1:])
+	w.recent[window-1] = partitions[0]
+	w.turns.add(isFull && allDiffer(w.recent[:]), maxTurnGap)
+
+	w.small.add(isFull, maxSmallGap)
+	if bytes >= smallBatch {
+		w.small = streak{}
+	}
 
 	switch {
 	case !isFull || w.isWider:
 		return NotHeldBack
-	case !w.combines && w.fullTurns >= minFull:
+	case !w.combines && w.turns.length >= minFull:
 		return OnePartition
-	case w.fullSmall >= minFull:
+	case w.small.length >= minFull:
 		return SmallRequests
 	default:
 		return NotHeldBack
@@ -63,26 +71,22 @@ func (w *Window) Begin(bytes int, partitions []metadata.TopicPartition) Cause {
 // End follows each Begin, before the response is sent.
 func (w *Window) End() { w.waiting.Add(-1) }
 
-func (w *Window) countSmall(bytes int, isFull bool) {
-	if bytes >= smallBatch {
-		w.fullSmall = 0
-	} else if isFull {
-		w.fullSmall++
-	}
+// A streak counts full windows that follow each other closely. A slow PUT fills the window of any producer, and such
+// times must not add up.
+type streak struct {
+	length int
+	gap    int // requests since the last one that counted
 }
 
-func (w *Window) countTurns(partitions []metadata.TopicPartition, isFull bool) {
-	w.combines = w.combines || len(partitions) > 1
-	copy(w.recent[:], w.recent[1:])
-	w.recent[window-1] = partitions[0]
-
-	w.turnGap++
-	if isFull && allDiffer(w.recent[:]) {
-		w.fullTurns++
-		w.turnGap = 0
-	} else if w.turnGap > maxTurnGap {
-		// Else a few slow PUTs a day would add up.
-		w.fullTurns = 0
+// add notes a request. One that counts continues the streak if it comes within maxGap requests.
+func (s *streak) add(counts bool, maxGap int) {
+	s.gap++
+	if s.gap > maxGap {
+		s.length = 0
+	}
+	if counts {
+		s.length++
+		s.gap = 0
 	}
 }
 

@@ -61,12 +61,12 @@ func TestAWindowTellsWhatHoldsAProducerBack(t *testing.T) {
 	}
 }
 
-func TestRareTurnsOfPartitionsDoNotAddUp(t *testing.T) {
+func TestRareFullWindowsDoNotAddUp(t *testing.T) {
 	t.Parallel()
 	var w Window
 	for range 3 * minFull {
-		sender{inFlight: 1, bytes: smallBatch, partitions: 1, together: 1}.send(&w, 100)
-		got := sender{inFlight: 5, bytes: smallBatch, partitions: 200, together: 1}.send(&w, 1)
+		sender{inFlight: 1, bytes: 100, partitions: 1, together: 1}.send(&w, 100)
+		got := sender{inFlight: 5, bytes: 100, partitions: 200, together: 1}.send(&w, 1)
 		if got != NotHeldBack {
 			t.Fatalf("the cause is %d", got)
 		}
