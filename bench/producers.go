@@ -110,7 +110,7 @@ func createLightTopics(addr string) error {
 	return nil
 }
 
-// runLightProducers runs all at once, with keys and without: they wait for the bucket, and not for the cores.
+// runLightProducers runs all at once, with keys and without.
 func runLightProducers(base lightLoad) (figures, error) {
 	var group errgroup.Group
 	results := make(chan figures, 2*len(lightProducers))

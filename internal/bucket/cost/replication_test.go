@@ -61,3 +61,14 @@ func TestThePriceOfOneReplica(t *testing.T) {
 		}
 	}
 }
+
+// What docs/cost.md and docs/replication.md add to one replica for each consumer group in three zones.
+func TestThePriceOfAGroupInThreeZones(t *testing.T) {
+	t.Parallel()
+	// A third of the bytes goes to each other zone, at the price of a follower there.
+	r := NewReport(storageclass.S3, s3Prices(), 0)
+	r.AddReplication("", "direct", []Flow{{BytesPerSecond: 20e6 / 3, Followers: []int32{1, 2}}}, nil)
+	if got := *r.Replication[0].Direct; math.Round(got) != 644 {
+		t.Errorf("a group costs %.1f, want 644", got)
+	}
+}
