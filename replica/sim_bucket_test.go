@@ -15,6 +15,7 @@ type simBucket struct {
 	settings     config.Replication
 	configuredAt int // how many versions Postgres had when settings were set
 	fences       simFences
+	takenOverIn  int32 // the leader epoch of the last takeover
 	segments     []simRecord
 	slices       []*simSlice // by the Sequence of their objects
 	reported     simPosition // the latest one in Postgres
@@ -27,14 +28,15 @@ type simBucket struct {
 }
 
 type simSlice struct {
-	epoch     int32
-	base      int64
-	log       []simRecord // the writer's, from offset 0
-	end       int64
-	committed int64 // the writer's high watermark
-	stored    bool
-	sent      bool // it is not on its way any more
-	checked   bool // its writer has read the fences since
+	epoch      int32
+	base       int64
+	log        []simRecord // the writer's, from offset 0
+	end        int64
+	committed  int64 // the writer's high watermark
+	epochStart int64
+	stored     bool
+	sent       bool // it is not on its way any more
+	checked    bool // its writer has read the fences since
 }
 
 type simPosition struct {
@@ -92,7 +94,7 @@ func (p *simProcess) cutSlice() {
 	b, s, l, opening := &p.w.bucket, &p.shipper, p.disk.log, !p.isShipping()
 	if opening {
 		*s = simShipper{began: true, epoch: p.role.epoch}
-		if p.role.rebuilt == p.role.epoch { // progress.continueRebuild
+		if max(p.role.rebuilt, p.role.partialIn) == p.role.epoch { // progress.continueRebuild
 			s.cut = p.role.rebuiltEnd
 		} else if at := b.reported.later(p.inherited); at.offset > 0 && at.offset <= l.end() &&
 			l.records[at.offset-1].epoch == at.lastEpoch {
@@ -105,7 +107,7 @@ func (p *simProcess) cutSlice() {
 	if end := max(s.cut, l.durable); opening || end > s.cut {
 		s.waiting = append(s.waiting, len(b.slices))
 		b.slices = append(b.slices, &simSlice{epoch: s.epoch, base: s.cut, end: end, committed: p.role.hw,
-			log: slices.Clip(l.records)})
+			epochStart: p.role.epochStart, log: slices.Clip(l.records)})
 		s.cut = end
 	}
 }

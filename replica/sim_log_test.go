@@ -25,6 +25,8 @@ type simLog struct {
 	safe    int64 // and are: fewer when nobody waits for the disk (varve.durability=async)
 	agreed  int64 // offsets below are known to hold what was acknowledged there, see simChecker
 
+	isPartial bool // it is empty when it is opened again
+
 	// producers and aborted are nil before the first record of a transaction.
 	producers *commitlog.ProducerState
 	aborted   []commitlog.AbortedTxn

@@ -79,6 +79,9 @@ func (p *simProcess) openLog() bool {
 		p.disk.log = &simLog{}
 		p.disk.mark = 0
 	}
+	if p.disk.log.isPartial {
+		p.disk.log = &simLog{}
+	}
 	p.open = true
 	p.happens(openedEvent{end: p.disk.log.end(), saved: p.disk.mark, lacking: p.disk.lacking()})
 	return true
@@ -116,6 +119,7 @@ func (p *simProcess) happens(e event) {
 		p.w.tell("broker %d leads in epoch %d, with %s", p.id, p.role.epoch, p.disk.log)
 		p.w.checker.leads(p)
 	}
+	p.checkPartial()
 	p.raised()
 }
 
@@ -144,7 +148,12 @@ func (p *simProcess) truncate(e truncate) event {
 
 func (p *simProcess) restart(e restart) event {
 	p.truncate(truncate{0})
-	for _, record := range p.w.bucket.segments[:e.at] { // the log stands for both tiers
+	earlier := p.w.bucket.segments
+	if e.isPartial {
+		earlier = p.rebuilding.listed
+	}
+	p.disk.log.isPartial = e.isPartial
+	for _, record := range earlier[:e.at] { // the log stands for both tiers
 		p.disk.log.append(record)
 	}
 	p.disk.log.sync()
@@ -248,7 +257,5 @@ func (p *simProcess) reportRebuilt(e reportRebuilt) event {
 	p.w.postgres.rebuilt(p.id, e.epoch)
 	return rebuiltEvent{e.epoch}
 }
-
-func (p *simProcess) completeLog(e completeLog) event { return completedEvent{e, false} }
 
 func (p *simProcess) readState(e readState) event { return stateEvent{epoch: e.epoch, at: e.at} }

@@ -28,6 +28,11 @@ var simTakeoverActions = []simAction{
 	}, 0},
 	{"replace the leader", 25, func(w *simWorld, _ *simHost) { w.replaceLeader() }, 0},
 	{"take over", 60, func(w *simWorld, _ *simHost) { w.postgres.takeOver() }, 0},
+	{"take over from a live leader", 15, func(w *simWorld, _ *simHost) {
+		if len(w.postgres.now().partition.Replicas) == 1 {
+			w.postgres.electFromBucket()
+		}
+	}, 0},
 	{"go on with a takeover", 60, running((*simProcess).runErrand), toPostgres},
 	{"upload", 20, running((*simProcess).upload), toPostgres},
 	{"complete a fence", 30, func(w *simWorld, _ *simHost) { w.bucket.fences.complete(w) }, 0},
@@ -64,10 +69,24 @@ func (w *simWorld) replaceLeader() {
 
 // takeOver is Store.TakeOver.
 func (pg *simPostgres) takeOver() {
-	if now := pg.now(); now.partition.Leader == metadata.NoBroker && now.partition.BucketInSync {
-		pg.change(bucketisr.Elect(now.partition, now.brokers, bucketisr.Placement{Turn: pg.w.dice.IntN(4)}),
-			"a takeover")
+	if pg.now().partition.Leader == metadata.NoBroker {
+		pg.electFromBucket()
 	}
+}
+
+// electFromBucket also replaces a leader that lives, as if that could not write.
+func (pg *simPostgres) electFromBucket() {
+	now := pg.now()
+	if !now.partition.BucketInSync {
+		return
+	}
+
+	isLeader := func(b *metadata.Broker) bool { return b.ID == now.partition.Leader }
+	next := bucketisr.Elect(now.partition, now.brokers, bucketisr.Placement{Excludes: isLeader, Turn: pg.w.dice.IntN(4)})
+	if next != now.partition && pg.settled() {
+		pg.w.bucket.takenOverIn = next.LeaderEpoch
+	}
+	pg.change(next, "a takeover")
 }
 
 // forgetBucketChanges has Postgres lose its last commits, if they only added the bucket or took it out. A lost election
@@ -171,6 +190,7 @@ type simRebuild struct {
 	listed    []simRecord // what segments and tails had; nil: it has not looked
 	final     int64       // as replay.CommittedEnd found it
 	isFilling bool        // the log takes the tail
+	state     int64       // from which a partial log goes on; 0: the log gets the whole tail
 }
 
 // rebuild takes one step, so that anything can happen between the fence, the listing and the upload.
@@ -185,6 +205,11 @@ func (p *simProcess) rebuild(e readBucket) event {
 		b.fences.isSlow = p.w.dice.IntN(3) == 0
 		r.fenced = p.chain().Raise(context.Background(), p.image.version) == nil
 		p.w.tell("broker %d writes a fence of version %d: %t", p.id, p.image.version, r.fenced)
+		return p.again(e, e.epoch)
+	case r.listed == nil && p.resume(e):
+		r.isFilling = true
+		p.w.tell("broker %d goes on from the state at offset %d", p.id, r.state)
+		p.happens(tailEvent{epoch: e.epoch, start: rebuilt.State{Offset: r.state}, isPartial: true})
 		return p.again(e, e.epoch)
 	case r.listed == nil:
 		r.listed, r.final = b.contents(), b.committedEnd()
@@ -243,7 +268,62 @@ func (p *simProcess) fill(e readBucket) event {
 	}
 
 	l.sync()
-	return bucketEvent{epoch: e.epoch, end: l.end(), final: &r.final, filled: true}
+	return bucketEvent{epoch: e.epoch, end: l.end(), final: &r.final, filled: true, isPartial: r.state > 0}
+}
+
+// resume is pass.resume. It reads only what the last leader has shipped, and goes on from a committed offset of that.
+func (p *simProcess) resume(e readBucket) bool {
+	b, r := &p.w.bucket, &p.rebuilding
+	if b.takenOverIn != e.epoch || p.image.partition.LeaderEpoch != e.epoch || len(p.image.partition.Replicas) > 1 ||
+		!p.image.partition.BucketInSync || !p.replication.ViaBucket || p.disk.log.end() > 0 || p.w.dice.IntN(5) == 0 {
+		return false
+	}
+
+	recent := simBucket{slices: slices.DeleteFunc(slices.Clone(b.slices), func(s *simSlice) bool {
+		return !s.stored || s.epoch != bucketisr.LastLed(e.epoch)
+	})}
+	if len(recent.slices) == 0 {
+		return false
+	}
+
+	// A state is at an offset where the leader's log has once ended.
+	summary := recent.slices[p.w.dice.IntN(len(recent.slices))]
+	if summary.committed <= int64(len(b.segments)) || summary.committed < summary.epochStart {
+		return false
+	}
+
+	recent.segments = summary.log[:summary.committed]
+	listed, final := recent.contents(), recent.committedEnd()
+	if int64(len(listed)) < final {
+		return false
+	}
+	r.listed, r.final, r.state = listed, final, summary.committed
+	return true
+}
+
+// completeLog takes some steps, while the partial log takes writes. The records before it are there already, for the
+// checker's sake. So it only checks that the bucket has them.
+func (p *simProcess) completeLog(e completeLog) event {
+	isOver := p.image.partition.LeaderEpoch != e.epoch
+	if !isOver && p.w.dice.IntN(4) > 0 {
+		return p.again(e, e.epoch)
+	}
+
+	r, whole := &p.rebuilding, p.w.bucket.contents()
+	if int64(len(whole)) < r.state || !slices.Equal(whole[:r.state], r.listed[:r.state]) {
+		p.w.checker.fail("the bucket lacks records before the state at offset %d", r.state)
+	}
+	failed := isOver || p.w.dice.IntN(4) == 0
+	p.disk.log.isPartial = failed
+	p.w.tell("broker %d has the first records of its log: %t", p.id, !failed)
+	return completedEvent{e, failed}
+}
+
+// checkPartial fails if a replica serves readers, or counts as rebuilt, without its first records.
+func (p *simProcess) checkPartial() {
+	if p.disk.log != nil && p.disk.log.isPartial && p.role.serves() {
+		p.w.checker.fail("broker %d serves readers from a partial log", p.id)
+	}
 }
 
 // committedEnd is replay.CommittedEnd.
@@ -262,7 +342,7 @@ func (b *simBucket) committedEnd() (committed int64) {
 // upload makes segments of what the leader has committed, unless Postgres knows of a later one.
 func (p *simProcess) upload() {
 	b, pg := &p.w.bucket, p.w.postgres
-	if p.role.leads() && pg.settled() && pg.now().partition.LeaderEpoch == p.role.epoch &&
+	if p.role.serves() && pg.settled() && pg.now().partition.LeaderEpoch == p.role.epoch &&
 		p.role.hw > int64(len(b.segments)) {
 		b.segments, b.changed = slices.Clone(p.disk.log.records[:p.role.hw]), true
 		p.w.tell("broker %d uploads the records below offset %d", p.id, p.role.hw)

@@ -206,6 +206,24 @@ var bucketMistakes = []mistake{
 		`if e.toFill {
 			rebuiltEvent{m.epoch}.step(m, now)
 		} else {`}}},
+	{"partial log: the epoch before a takeover may have had a leader", []edit{{
+		"internal/replication/bucketisr/bucketisr.go",
+		`next.LeaderEpoch++ //`,
+		`//`}}},
+	{"partial log: the same epoch goes on without it", []edit{{"replica/role_image.go",
+		`m.partialIn == p.LeaderEpoch &&`,
+		`false &&`}}},
+	{"partial log: it counts although its first records are missing", []edit{{"replica/partial.go",
+		`e.failed || !m.leads()`,
+		`!m.leads()`}}},
+	{"partial log: it serves readers", []edit{{"replica/role.go",
+		`r.leads() && !r.isPartial`,
+		`r.leads()`}}},
+	{"partial log: the bucket leaves the ISR", []edit{{"replica/role_leader.go",
+		`if !m.serves() { //`,
+		`if !m.leads() { //`}, {"replica/role_leader.go",
+		`return m.serves() && m.followers`,
+		`return m.leads() && m.followers`}}},
 	{"fence: a leader that has read of its successor counts its object", []edit{{
 		"internal/replication/bucketpath/gate.go",
 		`p != nil && p.LeaderEpoch == leaderEpoch`,
