@@ -313,6 +313,9 @@ func (p *simProcess) completeLog(e completeLog) event {
 	if int64(len(whole)) < r.state || !slices.Equal(whole[:r.state], r.listed[:r.state]) {
 		p.w.checker.fail("the bucket lacks records before the state at offset %d", r.state)
 	}
+	if now := p.w.postgres.now().partition; now.LeaderEpoch == e.epoch && !now.BucketInSync {
+		p.w.checker.fail("the bucket has left the ISR, although the log of broker %d would not outlast a crash", p.id)
+	}
 	failed := isOver || p.w.dice.IntN(4) == 0
 	p.disk.log.isPartial = failed
 	p.w.tell("broker %d has the first records of its log: %t", p.id, !failed)
