@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"sync"
 	"syscall"
 	"testing"
@@ -27,14 +28,15 @@ var machines = []int{1, 2, 3, 4, 5}
 // A cluster is what the orchestrator controls and remembers.
 type cluster struct {
 	*testcluster.Cluster
-	t        *testing.T
-	plan     plan
-	logs     string             // directory
-	service  *testcluster.Proxy // the clients' bootstrap address
-	postgres *testcluster.Proxy
-	links    [maxBrokers + 1]*testcluster.Proxy // by machine: its way to postgres
-	bucket   stallingStore
-	fault    sync.WaitGroup // done when the step's fault is over
+	t          *testing.T
+	plan       plan
+	logs       string             // directory
+	service    *testcluster.Proxy // the clients' bootstrap address
+	postgres   *testcluster.Proxy
+	links      [maxBrokers + 1]*testcluster.Proxy // by machine: its way to postgres
+	bucket     stallingStore
+	bucketLink *testcluster.Proxy // every broker's way to the bucket, which is cut by process
+	fault      sync.WaitGroup     // done when the step's fault is over
 
 	kept      [maxBrokers + 1]bool // by machine: its last exit status asked for its disk
 	peak      int                  // max number of brokers between steps
@@ -56,7 +58,12 @@ func newCluster(t *testing.T, p plan) *cluster {
 	if p.autoIDs {
 		options = append(options, testcluster.AutoIDs())
 	}
+	if p.ephemeral { // as by varve cluster init --stateless
+		options = append(options,
+			testcluster.Settings("varve.default.replication.path=bucket", "varve.default.replication.fallback=none"))
+	}
 	c.Cluster = testcluster.New(t, options...)
+	bucket := c.startBucketLink()
 	for _, m := range machines {
 		c.must(os.Mkdir(c.disk(m), 0o755))
 		if err := syscall.Mount("tmpfs", c.disk(m), "tmpfs", 0, "size=128m"); err != nil {
@@ -66,7 +73,8 @@ func newCluster(t *testing.T, p plan) *cluster {
 
 		c.links[m] = testcluster.StartProxy(t, c.postgres.Addr())
 		database.Host = c.links[m].Addr()
-		c.Add(t, testcluster.Set("log.dirs", filepath.Join(c.disk(m), "log")), testcluster.Database(database.String()))
+		c.Add(t, testcluster.Set("log.dirs", filepath.Join(c.disk(m), "log")), testcluster.Database(database.String()),
+			testcluster.Set("varve.bucket.url", bucket))
 	}
 
 	c.service = testcluster.StartProxy(t, c.Address(1))
@@ -78,6 +86,13 @@ func newCluster(t *testing.T, p plan) *cluster {
 		}
 	})
 	return c
+}
+
+// startBucketLink puts a proxy before the bucket, and returns the bucket's URL through it.
+func (c *cluster) startBucketLink() string {
+	_, endpoint, _ := strings.Cut(c.BucketURL(), "endpoint=http://")
+	c.bucketLink = testcluster.StartProxy(c.t, endpoint)
+	return strings.Replace(c.BucketURL(), endpoint, c.bucketLink.Addr(), 1)
 }
 
 func (c *cluster) must(err error) {

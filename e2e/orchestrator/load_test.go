@@ -26,6 +26,7 @@ const (
 	copies        = "copies-compacted" // of those, by a group that commits its offsets in transactions
 	open          = "open"             // of transactions that span the whole sequence
 	openCompacted = "open-compacted"
+	probed        = "probed" // tells whether partitions take writes, in ephemeral sequences
 
 	partitions = 3
 	// stepWait is how long the orchestrator waits at most for commits between two steps.
@@ -84,6 +85,7 @@ func startLoad(c *cluster, p plan) *load {
 	})
 
 	if p.ephemeral {
+		l.createTopics(p, "delete", partitions, probed)
 		l.libraries = []*libraryWriter{l.startLibrary("java", "java", "TransactionWriter"),
 			l.startLibrary("librdkafka", "python", "transaction_writer")}
 	}

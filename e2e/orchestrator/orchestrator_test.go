@@ -33,9 +33,24 @@ func TestMain(m *testing.M) { testcluster.Main(testpg.Main(m)) }
 // and with full disks before a kill.
 var ciSeeds = []uint64{3, 4, 11}
 
-// ciEphemeralSeeds have one replica. With node.id, two brokers are killed and then all are cut off. Without, two are
-// cut off and then all are killed.
+// ciEphemeralSeeds have one replica. With node.id, one broker loses the bucket, two are killed, settings are changed,
+// and all are cut off from Postgres. Without, settings are changed, two are cut off, and then all are killed.
 var ciEphemeralSeeds = []uint64{1, 26}
+
+const ciSteps = 2
+
+func TestCICutsABrokerOffFromTheBucketAndChangesSettings(t *testing.T) {
+	t.Parallel()
+	has := map[preparation]bool{}
+	for _, seed := range ciEphemeralSeeds {
+		for _, s := range drawEphemeral(seed, ciSteps).steps {
+			has[s.preparation] = true
+		}
+	}
+	if !has[bucketRefuses] || !has[alterSettings] {
+		t.Errorf("the sequences have only %v", has)
+	}
+}
 
 func seeds(t *testing.T, ciSeeds []uint64) (all []uint64) {
 	first := *firstSeed
@@ -55,7 +70,7 @@ func TestCarelessOrchestrator(t *testing.T) {
 	testenv.CI(t)
 
 	var plans []plan
-	length := cmp.Or(*steps, testenv.Size(2, 6))
+	length := cmp.Or(*steps, testenv.Size(ciSteps, 6))
 	for _, seed := range seeds(t, ciSeeds) {
 		plans = append(plans, draw(seed, length))
 	}
@@ -84,6 +99,7 @@ func play(t *testing.T, p plan) {
 
 	for i, s := range p.steps {
 		c.logf("step %d: %v", i+1, s)
+		l.prepare(s)
 		c.startFault(s)
 		c.act(s)
 		c.fault.Wait()

@@ -39,8 +39,22 @@ const (
 	postgresStall fault = "stalled Postgres"
 )
 
+// A preparation precedes a step of an ephemeral sequence, and ends before its fault begins.
+type preparation string
+
+const (
+	alterSettings  preparation = "settings are changed"
+	bucketRefuses  preparation = "the bucket refuses one broker"
+	bucketIsSilent preparation = "the bucket is silent to one broker"
+)
+
+// preparations take turns, so that any four steps have a cut and a change of settings. Empty: none.
+var preparations = []preparation{"", bucketRefuses, alterSettings, "", "", bucketIsSilent, alterSettings, ""}
+
 // A step is an action, perhaps during a fault.
 type step struct {
+	preparation preparation // empty: none
+
 	action action
 	n      int
 	// order has all machines. The step takes the first that fit, since exit statuses influence which ones run.
@@ -61,6 +75,9 @@ func (s step) String() string {
 	}
 	if s.fault != "" {
 		text += fmt.Sprintf(", with %s for %v", s.fault, s.duration)
+	}
+	if s.preparation != "" {
+		text += fmt.Sprintf(", after %s", s.preparation)
 	}
 	return text
 }
@@ -119,8 +136,9 @@ func drawEphemeral(seed uint64, steps int) plan {
 	p.replicas = pick(random, 1, 1, 1, replicas)
 	p.configs["varve.replication.fallback"] = "none"
 
-	for range steps {
+	for i := range uint64(steps) {
 		s := drawStep(random, replicas)
+		s.preparation = preparations[(seed+i)%uint64(len(preparations))]
 		if random.IntN(5) > 0 {
 			s.action = pick(random, crash, crash, vanish, pause, cutOff)
 			s.n = pick(random, 1, 1, 2, maxBrokers)
