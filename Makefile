@@ -95,7 +95,7 @@ test-e2e: build $(GOTESTSUM) ## the binary with real clients, Kafka and faults; 
 test-%:
 	$(MAKE) test-e2e SUITES=$*
 
-test-bench: build ## whether the measures of long histories, sustained loads, replays and searches still work, at a small size
+test-bench: build ## whether the measures of long histories, sustained loads, replays, searches and takeovers still work, at a small size
 	go run ./bench -pairs 1 -history-partitions 60 -history-segments 1200 -fork-gib 16 -measures restore,segments,checkpoints,fork
 	go run ./bench -pairs 1 -aged-partitions 6 -aged-segments 3000 -aged-files 300 -measures aged
 	go run ./bench -pairs 1 -length 3s -size 200 -systems varve -measures live-replay,live-erase,max-batches,max-rf3
@@ -103,6 +103,7 @@ test-bench: build ## whether the measures of long histories, sustained loads, re
 	go run ./bench -pairs 1 -length 1s -compare bin/varve,bin/varve -measures max-batches
 	go run ./bench -pairs 1 -size 40 -search-mb 5 -measures replay-bucket,replay-slow-group,search
 	go run ./bench -pairs 1 -length 1s -size 100 -measures amplification,state-restore
+	go run ./bench -pairs 1 -takeover-partitions 60 -takeover-rate 2 -takeover-load 5s -takeover-settle 3s -measures takeover
 
 # Counted, not timed: when -fuzztime is a duration, go's coordinator may report its own deadline as a failure (golang/go#75804).
 FUZZ_INPUTS ?= 20000

@@ -146,8 +146,7 @@ func (c *client) offsets(topic string, partitions int, timestamp int64) ([]int64
 	return out, nil
 }
 
-// offsetsOf is offsets for some partitions.
-func (c *client) offsetsOf(topic string, partitions []int32, timestamp int64) (map[int32]int64, error) {
+func listOffsetsRequest(topic string, partitions []int32, timestamp int64) *kmsg.ListOffsetsRequest {
 	req := kmsg.NewPtrListOffsetsRequest()
 	req.Version = 9
 	req.ReplicaID = -1
@@ -161,8 +160,12 @@ func (c *client) offsetsOf(topic string, partitions []int32, timestamp int64) (m
 		t.Partitions = append(t.Partitions, p)
 	}
 	req.Topics = append(req.Topics, t)
+	return req
+}
 
-	resp, err := c.call(req)
+// offsetsOf is offsets for some partitions.
+func (c *client) offsetsOf(topic string, partitions []int32, timestamp int64) (map[int32]int64, error) {
+	resp, err := c.call(listOffsetsRequest(topic, partitions, timestamp))
 	if err != nil {
 		return nil, err
 	}

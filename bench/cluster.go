@@ -114,6 +114,24 @@ func (c *cluster) pids() (pids []int) {
 	return pids
 }
 
+// addrs are the addresses of all nodes, whether they run or not.
+func (c *cluster) addrs() (addrs []string) {
+	for _, n := range c.nodes {
+		addrs = append(addrs, n.addr)
+	}
+	return addrs
+}
+
+// nodesThatRun returns the nodes that run, or those that do not.
+func (c *cluster) nodesThatRun(running bool) (nodes []*node) {
+	for _, n := range c.nodes {
+		if (n.broker != nil) == running {
+			nodes = append(nodes, n)
+		}
+	}
+	return nodes
+}
+
 // victim returns the broker to be hurt: the controller, or the first that is not.
 func (c *cluster) victim(controller bool) (int, error) {
 	id, err := c.controller()

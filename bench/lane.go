@@ -182,7 +182,7 @@ func (l *lane) exchange(ctx context.Context, leader int32, due []int) ([]byte, e
 	for k, i := range due {
 		partitions[k] = l.partitions[i]
 	}
-	if _, err := c.conn.Write(probeFrame(l.p.topic, partitions, l.p.batch)); err != nil {
+	if _, err := c.conn.Write(frame(probeRequest(l.p.topic, partitions, l.p.batch))); err != nil {
 		return nil, err
 	}
 

@@ -153,8 +153,8 @@ func (p *prober) gaps(partitions []int32) latencies {
 	return l
 }
 
-// probeFrame is a Produce with the batch for each of the partitions.
-func probeFrame(topic string, partitions []int32, batch []byte) []byte {
+// probeRequest is a Produce with the batch for each of the partitions.
+func probeRequest(topic string, partitions []int32, batch []byte) *kmsg.ProduceRequest {
 	req := kmsg.NewPtrProduceRequest()
 	req.Version = probeVersion
 	req.Acks = -1
@@ -168,5 +168,5 @@ func probeFrame(topic string, partitions []int32, batch []byte) []byte {
 		t.Partitions = append(t.Partitions, p)
 	}
 	req.Topics = append(req.Topics, t)
-	return frame(req)
+	return req
 }
