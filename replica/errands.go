@@ -99,7 +99,7 @@ func (r *errands) readBucket(e readBucket) event {
 	if end.IsPartial && !r.writeLostMarkers(e.epoch, nil) {
 		return nil
 	}
-	if !r.m.retry(r.p, e.epoch, "syncing the rebuilt log", r.p.awaitDurable) {
+	if end.Filled && !r.m.retry(r.p, e.epoch, "syncing the rebuilt log", r.p.awaitDurable) {
 		return nil
 	}
 	found := bucketEvent{epoch: e.epoch, end: end.Offset, epochs: end.Epochs, snapshot: end.Producers,
