@@ -101,8 +101,8 @@ func (c takeoverChoice) method() string {
 	add(c.term && c.stop, "The other two then have all partitions for %.0f s.", settleAfterTerm().Seconds())
 	add(c.stop, "`stop` sends SIGTERM to all that run, ends the load, and times all partitions from the start of "+
 		"three brokers with the old ids and empty disks.")
-	add(c.losesBrokers(), "A probe asks the brokers every %d ms which partitions they serve, and writes to those at "+
-		"once.", writableInterval.Milliseconds())
+	add(c.losesBrokers(), "A probe asks the brokers every %d ms which partitions take writes, and writes to "+
+		"those at once.", writableInterval.Milliseconds())
 	add(c.kill || c.term, "A pause is the time between two acknowledgements for one partition of the load, whose "+
 		"producer sends it a record every %.2g s, and retries after %d ms.",
 		takeoverInterval().Seconds()*float64(*takeoverPartitions), statelessBackoff.Milliseconds())

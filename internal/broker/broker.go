@@ -24,6 +24,7 @@ import (
 	"varve/fetch"
 	"varve/internal/admin/liveness"
 	"varve/internal/base/batcher"
+	"varve/internal/base/jobs"
 	"varve/internal/base/logging"
 	"varve/internal/base/memory"
 	"varve/internal/broker/disks"
@@ -127,6 +128,7 @@ type broker struct {
 	healthProbes   singleflight.Group         // by what is probed
 	fenceProbe     atomic.Pointer[fenceProbe] // the last one; nil: none
 	bucketAccess   takeover.Access
+	peerLost       jobs.Signal // wakes the job takeover
 	losses         lossCache
 	backupCheck    backupCheck
 }

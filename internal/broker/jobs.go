@@ -45,7 +45,7 @@ func (b *broker) runJobs(ctx context.Context, isController func() bool) {
 		all = append(all, jobs.Job{Name: "bucket-location", Every: buckets.FollowInterval,
 			RunOnce: func(ctx context.Context) error { return b.location.RunOnce(ctx, bucket.Of(b.bucket)) }})
 		all = append(all, jobs.Job{Name: "backup-comparison", Every: compareInterval, RunOnce: b.compareAfterStart})
-		all = append(all, takeover.NewJob(takeover.Config{Store: b.store, Image: b.publisher.Image,
+		all = append(all, takeover.NewJob(takeover.Config{Store: b.store, Image: b.publisher.Image, Wake: b.peerLost,
 			IsController: isController, After: func() time.Duration { return b.current().TakeoverAfter },
 			EmptyDisk: b.emptyDisk, CheckBucket: b.checkBackupOwner, CanFence: b.tier.CanFence,
 			Self: metadata.BrokerID(b.cfg.NodeID), Now: time.Now, Logger: b.log}))

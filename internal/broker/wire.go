@@ -19,6 +19,7 @@ import (
 	"varve/internal/base/vfs"
 	"varve/internal/broker/disks"
 	"varve/internal/cluster/offsetsfeed"
+	"varve/internal/cluster/takeover"
 	"varve/internal/config/feature"
 	"varve/internal/registry/validation"
 	"varve/internal/replication/commits"
@@ -111,6 +112,8 @@ func (b *broker) wire(ctx context.Context, node *membership.Node) error {
 	b.wireTransactions(node)
 	b.wireBalancer(node)
 	b.wireLosses()
+	b.peerLost = jobs.NewSignal()
+	b.publisher.OnImage(takeover.WakeOnLoss(b.peerLost))
 	b.reg.MustRegister(pathMetrics{b})
 	b.wireTables()
 	if err := b.wireMirrors(); err != nil {

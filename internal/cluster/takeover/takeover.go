@@ -43,14 +43,16 @@ type Config struct {
 	CheckBucket func(context.Context) error
 	// CanFence reports whether the store can keep a leader that has not stopped from acknowledging.
 	CanFence func(context.Context) (bool, error)
-	Now      func() time.Time
-	Logger   *slog.Logger
+	// Wake has a run begin at once: see WakeOnLoss.
+	Wake   jobs.Signal
+	Now    func() time.Time
+	Logger *slog.Logger
 }
 
 // NewJob returns the job. Every broker keeps the time, so that a change of controllers prolongs no wait.
 func NewJob(cfg Config) jobs.Job {
 	w := &watcher{Config: cfg}
-	return jobs.Job{Name: "takeover", Every: interval, MaxBackoff: 2 * time.Second, RunOnce: w.runOnce,
+	return jobs.Job{Name: "takeover", Every: interval, MaxBackoff: 2 * time.Second, Wake: cfg.Wake, RunOnce: w.runOnce,
 		Warning: "offline partitions not taken over from the bucket, will be tried again"}
 }
 
