@@ -15,6 +15,7 @@ var vocabulary = map[string]string{
 	"hint":   "what the operator can do about it, or that nothing needs doing",
 
 	"not_checked": "kinds of state that a check has left out",
+	"can_fence":   "whether the store has the conditional writes that a takeover after a crash needs",
 
 	"topic":     "name of a topic",
 	"partition": "number of a partition, or topic-number",
