@@ -59,7 +59,7 @@ func (p *pass) run(ctx context.Context) error {
 
 	err := p.resume(ctx)
 	if err != nil && ctx.Err() == nil {
-		p.Log.Info("a takeover reads all records before it takes writes", "reason", err)
+		p.Log.Info(readsAllFirst, "reason", err)
 	}
 	maps.DeleteFunc(p.due, func(_ metadata.TopicPartition, a *attempt) bool { return a.isDone() })
 	if len(p.due) == 0 {

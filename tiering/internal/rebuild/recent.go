@@ -25,6 +25,8 @@ func noSegments(context.Context, *replay.Target, *segment.Built) error { return 
 // errNoState ends the replay of a partition from its state, and leaves it to the rest of the pass.
 var errNoState = errors.New("the partition cannot go on from its last state")
 
+const readsAllFirst = "a takeover reads all records before it takes writes"
+
 // resume finishes the attempts that can go on from a state. It leaves the others as they are, also if it fails.
 func (p *pass) resume(ctx context.Context) error {
 	candidates, firsts, err := p.resumable(ctx)
@@ -44,6 +46,9 @@ func (p *pass) resume(ctx context.Context) error {
 		if state != nil && p.canResume(a, state) {
 			batch = append(batch, &member{attempt: a, live: a.segments.rows(), state: state})
 		}
+	}
+	if waiting := len(candidates) - len(batch); waiting > 0 {
+		p.Log.Info(readsAllFirst, "partitions", waiting, "reason", errNoState)
 	}
 	if len(batch) == 0 {
 		return nil

@@ -13,6 +13,9 @@ import (
 const (
 	// summaryInterval is after how many objects another one has a summary. A takeover reads those behind the last.
 	summaryInterval = 32
+	// summaryBytes is after how many bytes of records a stream with states has its next summary sooner. Producers wait
+	// for a takeover to read those behind the last.
+	summaryBytes = 8 << 20
 	// minSummarized is from how many objects on a summary saves a takeover enough to be worth one at a stop.
 	minSummarized = 8
 	// summaryAge is for how long summaries name a partition after its last slice. Few objects outlast it.
@@ -76,12 +79,16 @@ func (l *location) describe(tp metadata.TopicPartition) tail.Location {
 // contents knows which objects of a stream have the records that segments lack. The zero value is that of a new
 // stream. It is safe for concurrent use.
 type contents struct {
+	hasStates bool // its summaries do
+
 	mu struct {
 		sync.Mutex
 		locations map[metadata.TopicPartition]*location
 		from      int64 // the first sequence that locations describe
 		next      int64 // the sequence of the next object
 		behind    int64 // how many objects follow the last summary
+		bytes     int64 // of their records
+		sooner    int64 // by how many objects the next summary comes before summaryInterval
 	}
 }
 
@@ -111,12 +118,16 @@ func (c *contents) note(o *tail.Object, covered func(metadata.TopicPartition) in
 		}
 		l.cover(ends[i])
 		l.last, l.at = c.mu.next, now
+		c.mu.bytes += int64(len(s.Batches))
 	}
 
 	c.mu.next++
 	c.mu.behind++
 	if o.Summary != nil {
-		c.mu.behind = 0
+		c.mu.behind, c.mu.bytes, c.mu.sooner = 0, 0, 0
+	}
+	if c.hasStates && c.mu.bytes >= summaryBytes && c.mu.sooner == 0 {
+		c.mu.sooner = max(summaryInterval-1-c.mu.behind-stateLead, 0)
 	}
 }
 
@@ -144,14 +155,14 @@ func (c *contents) wantsSummary(stopping bool) (wanted, alone bool) {
 	if stopping {
 		return c.mu.next >= minSummarized, c.mu.behind >= minSummarized
 	}
-	return c.mu.behind+1 >= summaryInterval, false
+	return c.mu.behind+1 >= summaryInterval-c.mu.sooner, false
 }
 
 // untilSummary returns how many objects come before the next one with a summary.
 func (c *contents) untilSummary() int64 {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return summaryInterval - 1 - c.mu.behind
+	return summaryInterval - c.mu.sooner - 1 - c.mu.behind
 }
 
 // summary describes the objects so far.

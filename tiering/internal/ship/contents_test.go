@@ -74,3 +74,18 @@ func TestAnUploadReleasesAllButTheLastObjects(t *testing.T) {
 		}
 	}
 }
+
+func TestABusyStreamWithStatesHasSummariesSooner(t *testing.T) {
+	t.Parallel()
+	o := &tail.Object{Slices: []tail.Slice{{Batches: make([]byte, summaryBytes/2)}}}
+	for hasStates, want := range map[bool]int{false: summaryInterval - 1, true: 2 + stateLead} {
+		c := &contents{hasStates: hasStates}
+		before := 0
+		for ; c.untilSummary() > 0; before++ {
+			c.note(o, func(metadata.TopicPartition) int64 { return 0 }, time.Time{})
+		}
+		if wanted, _ := c.wantsSummary(false); !wanted || before != want {
+			t.Errorf("states %t: a summary is wanted (%t) after %d objects, want %d", hasStates, wanted, before, want)
+		}
+	}
+}

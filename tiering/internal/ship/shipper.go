@@ -31,6 +31,7 @@ func NewShipper(state *tier.State) *Shipper {
 	s.direct, s.viaBucket = s.newStream(state.Tail.Memory), s.newStream(state.Config.Memory.ReplicationPuts)
 	s.streams = []*stream{s.direct, s.viaBucket}
 	s.viaBucket.urgent, s.hub.Read = true, s.readPointers
+	s.viaBucket.contents.hasStates = true
 	return s
 }
 

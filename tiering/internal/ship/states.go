@@ -74,7 +74,7 @@ func (s *stream) noteStored(key tail.Key, o *tail.Object) {
 	switch {
 	case !s.urgent: // the positions show if a takeover lacks earlier records
 		s.recent.Store(key.Sequence + 1)
-	case o.Summary != nil && o.Summary.StatesFrom > 0:
+	case o.Summary != nil && len(o.Summary.States) > 0: // the summary of a stop may have none
 		s.recent.Store(o.Summary.StatesFrom)
 	}
 }
