@@ -150,12 +150,17 @@ func (c *cluster) explainAbsence(b *broker) Blocked {
 	if b.live {
 		out.Reason, out.Why = FailedDisk, fmt.Sprintf("broker %d has lost a log directory, or cannot write to it", b.ID)
 	}
+
+	drain := fmt.Sprintf("run `varve cluster drain %d`", b.ID)
+	if b.replaceable < b.assigned { // until then, the command refuses
+		drain += " once all its partitions have a leader"
+	}
+
 	switch {
 	case c.Mode == Off:
-		out.Why += fmt.Sprintf(", and varve.balance is off: set it to repair, or run `varve cluster drain %d`", b.ID)
+		out.Why += ", and varve.balance is off: set it to repair, or " + drain
 	case c.rackLost(b):
-		out.Why += fmt.Sprintf(" with all of rack %q: start a broker there, or run `varve cluster drain %d`",
-			b.Rack, b.ID)
+		out.Why += fmt.Sprintf(" with all of rack %q: start a broker there, or %s", b.Rack, drain)
 	default:
 		out.Waits, out.Remaining = true, c.remaining(b)
 		out.Why += ": its replicas are replaced unless it returns in time"

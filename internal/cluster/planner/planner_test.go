@@ -291,3 +291,14 @@ func TestLeadersGoToTheirRack(t *testing.T) {
 		t.Errorf("leaders by broker: %v", leaders)
 	}
 }
+
+func TestAdviceBesideAnOfflinePartitionNamesNothingThatIsRefused(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, 4, "a", "b", "c", "d")
+	w.AddTopic(on{1}).Partitions[0].BucketInSync = true
+	w.SetLive(false, 1)
+	w.wantBlocked("once all its partitions have a leader")
+
+	w.Drain(1)
+	w.wantBlocked("until a broker takes it over")
+}

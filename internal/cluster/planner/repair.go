@@ -94,6 +94,8 @@ func (c *cluster) untouchable(p *partition) (why string, waits bool) {
 	switch {
 	case p.leader == nil && c.byID[p.state.Leader] != nil:
 		return "the leader is shutting down, or rebuilding its log", true
+	case p.leader == nil && p.state.BucketInSync:
+		return "the partition is offline until a broker takes it over from the bucket", false
 	case p.leader == nil:
 		return "the partition is offline, and this may be its last copy: start a broker that has it, or after a " +
 			"crash accept the loss with an unclean election", false
