@@ -3,55 +3,32 @@ package s3
 import (
 	"context"
 	"fmt"
-	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
-	"github.com/aws/aws-sdk-go-v2/config"
+	"github.com/aws/aws-sdk-go-v2/aws/retry"
 	"github.com/aws/aws-sdk-go-v2/credentials/ec2rolecreds"
+	"github.com/aws/aws-sdk-go-v2/service/s3"
+	"github.com/aws/smithy-go/middleware"
 
+	"varve/internal/auth/awscreds"
 	"varve/tiering"
 )
 
-// freshKeys provides the credentials that the SDK finds, and looks again now and then: keys are
-// replaced, by people and by secret managers that write files, while the SDK reads a file once. The
-// credentials' cache calls it, one call at a time.
-type freshKeys struct {
-	load  []func(*config.LoadOptions) error
-	every time.Duration
-	last  aws.Credentials // that do not expire by themselves
-}
+// dropExpired has a request that is refused for expired credentials go again with new ones. The store's clock may be
+// ahead of this machine's.
+func dropExpired(o *s3.Options, keys *awscreds.Provider) {
+	drop := middleware.DeserializeMiddlewareFunc("DropExpiredCredentials",
+		func(ctx context.Context, in middleware.DeserializeInput, next middleware.DeserializeHandler) (
+			middleware.DeserializeOutput, middleware.Metadata, error) {
+			out, metadata, err := next.HandleDeserialize(ctx, in)
+			keys.Drop(err)
+			return out, metadata, err
+		})
 
-// Retrieve implements aws.CredentialsProvider.
-func (f *freshKeys) Retrieve(ctx context.Context) (aws.Credentials, error) {
-	cfg, err := config.LoadDefaultConfig(ctx, f.load...)
-	if err != nil {
-		return f.keep(err)
-	}
-
-	keys, err := cfg.Credentials.Retrieve(ctx)
-	if err != nil {
-		return f.keep(err)
-	}
-
-	// Credentials with an end are renewed when it comes. Others get an end here, so
-	// that the cache asks for them again.
-	if !keys.CanExpire {
-		f.last = keys
-		return f.keep(nil)
-	}
-	return keys, nil
-}
-
-// keep returns the last keys until the next look. Without any it returns err: a file that is just
-// being replaced is no reason to have none.
-func (f *freshKeys) keep(err error) (aws.Credentials, error) {
-	if !f.last.HasKeys() {
-		return aws.Credentials{}, err
-	}
-	keys := f.last
-	keys.CanExpire = true
-	keys.Expires = time.Now().Add(f.every)
-	return keys, nil
+	o.APIOptions = append(o.APIOptions, func(stack *middleware.Stack) error {
+		return stack.Deserialize.Add(drop, middleware.Before)
+	})
+	o.Retryer = retry.AddWithErrorCodes(o.Retryer, awscreds.ExpiredToken)
 }
 
 // findCredentials fails with ErrNoCredentials if nothing provides any. The last place where the SDK

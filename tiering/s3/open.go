@@ -18,6 +18,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 	"github.com/aws/smithy-go/middleware"
 
+	"varve/internal/auth/awscreds"
 	"varve/internal/bucket/objstore"
 	"varve/internal/bucket/transport"
 	"varve/tiering"
@@ -43,7 +44,7 @@ func init() {
 
 // Open returns the bucket of an s3:// URL after it has asked whether it is there.
 func Open(ctx context.Context, u *url.URL) (tiering.Bucket, error) {
-	return open(ctx, u, timing{answer: transport.AnswerTimeout, keys: time.Minute})
+	return open(ctx, u, timing{answer: transport.AnswerTimeout, keys: awscreds.DefaultReread})
 }
 
 func open(ctx context.Context, u *url.URL, wait timing) (tiering.Bucket, error) {
@@ -71,12 +72,15 @@ func open(ctx context.Context, u *url.URL, wait timing) (tiering.Bucket, error) 
 		return nil, fmt.Errorf("bucket %s: %w", tiering.Place(u), err)
 	}
 
-	// The SDK reads files with keys once. People replace keys while the broker runs.
-	cfg.Credentials = aws.NewCredentialsCache(&freshKeys{load: load, every: wait.keys})
+	keys := awscreds.New(awscreds.DefaultChain(load...), wait.keys)
+	cfg.Credentials = keys
 
 	b := &bucket{name: u.Host, prefix: objstore.PrefixOf(u), silence: wait.answer, sse: newEncryption(sse)}
 
-	b.client = s3.NewFromConfig(cfg, func(o *s3.Options) { setOptions(o, q) })
+	b.client = s3.NewFromConfig(cfg, func(o *s3.Options) {
+		setOptions(o, q)
+		dropExpired(o, keys)
+	})
 	endpoint := b.client.Options().BaseEndpoint
 	isGoogle := strings.Contains(aws.ToString(endpoint), "storage.googleapis.com")
 	switch {

@@ -6,13 +6,13 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/aws/aws-sdk-go-v2/aws"
 	awsconfig "github.com/aws/aws-sdk-go-v2/config"
 	"github.com/aws/aws-sdk-go-v2/credentials/stscreds"
 	"github.com/aws/aws-sdk-go-v2/service/sts"
 	"github.com/twmb/franz-go/pkg/sasl"
 	saslaws "github.com/twmb/franz-go/pkg/sasl/aws"
 
+	"varve/internal/auth/awscreds"
 	"varve/security"
 )
 
@@ -26,19 +26,22 @@ func newMSKLogin(jaas string) (sasl.Mechanism, error) {
 	} else if options["awsRoleAccessKeyId"] != "" {
 		return nil, errors.New("awsRoleAccessKeyId is not supported: name a profile with awsProfileName")
 	}
-	cfg, err := awsconfig.LoadDefaultConfig(context.Background(), awsconfig.WithRegion(options["awsStsRegion"]),
-		awsconfig.WithDefaultRegion("us-east-1"), awsconfig.WithSharedConfigProfile(options["awsProfileName"]))
+	load := []func(*awsconfig.LoadOptions) error{awsconfig.WithRegion(options["awsStsRegion"]),
+		awsconfig.WithDefaultRegion("us-east-1"), awsconfig.WithSharedConfigProfile(options["awsProfileName"])}
+	cfg, err := awsconfig.LoadDefaultConfig(context.Background(), load...)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", mskIAM, err)
 	}
+
+	cfg.Credentials = awscreds.New(awscreds.DefaultChain(load...), awscreds.DefaultReread)
 	if role := options["awsRoleArn"]; role != "" {
-		cfg.Credentials = aws.NewCredentialsCache(stscreds.NewAssumeRoleProvider(sts.NewFromConfig(cfg), role,
-			func(o *stscreds.AssumeRoleOptions) {
-				o.RoleSessionName = cmp.Or(options["awsRoleSessionName"], "varve")
-				if id := options["awsRoleExternalId"]; id != "" {
-					o.ExternalID = &id
-				}
-			}))
+		assumed := stscreds.NewAssumeRoleProvider(sts.NewFromConfig(cfg), role, func(o *stscreds.AssumeRoleOptions) {
+			o.RoleSessionName = cmp.Or(options["awsRoleSessionName"], "varve")
+			if id := options["awsRoleExternalId"]; id != "" {
+				o.ExternalID = &id
+			}
+		})
+		cfg.Credentials = awscreds.New(assumed, awscreds.DefaultReread)
 	}
 	return saslaws.ManagedStreamingIAM(func(ctx context.Context) (saslaws.Auth, error) {
 		c, err := cfg.Credentials.Retrieve(ctx)

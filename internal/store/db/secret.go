@@ -77,7 +77,7 @@ func (s secret) setPassword(ctx context.Context, cc *pgx.ConnConfig) (err error)
 		return err
 	}
 
-	stored, _ := sharedPasswords.LoadOrStore(s, &sharedPassword{fetch: s.fetch})
+	stored, _ := sharedPasswords.LoadOrStore(s, &sharedPassword{fetch: s.newFetch()})
 	shared, _ := stored.(*sharedPassword)
 	f, err := shared.get(ctx)
 	if err != nil {
@@ -129,16 +129,20 @@ func (s secret) readFile() (string, error) {
 	return filled(text, "varve.metadata.password.file is empty")
 }
 
-// fetch returns a new password of a shared secret.
-func (s secret) fetch(ctx context.Context) (string, error) {
+// newFetch returns a function that gets a new password of a shared secret.
+func (s secret) newFetch() func(context.Context) (string, error) {
 	if s.command != "" {
-		return s.runCommand(ctx)
+		return s.runCommand
 	}
-	token, err := s.rds.Token(ctx)
-	if err != nil {
-		return "", fmt.Errorf("%w: varve.metadata.password.rds: %w", errSecret, err)
+
+	signer := rdsauth.NewSigner(s.rds)
+	return func(ctx context.Context) (string, error) {
+		token, err := signer.Token(ctx)
+		if err != nil {
+			return "", fmt.Errorf("%w: varve.metadata.password.rds: %w", errSecret, err)
+		}
+		return token, nil
 	}
-	return token, nil
 }
 
 // runCommand returns what the command prints, without the end of its line.

@@ -87,7 +87,7 @@ var bans = []ban{
 	{[]string{"github.com/golang-migrate/"}, []string{"internal/store", "migrations"}, false,
 		"the schema has one owner, which also serializes migrations"},
 	{[]string{"github.com/aws/"}, []string{"tiering/s3", "tiering/minio", "internal/table/s3proxy",
-		"internal/client/kafkaclient", "internal/store/db/rdsauth"}, true,
+		"internal/client/kafkaclient", "internal/store/db/rdsauth", "internal/auth/awscreds"}, true,
 		"each object store SDK stays in its driver, or its types and retries leak into the tier"},
 	{[]string{"github.com/parquet-go/"}, []string{"internal/table/datafile"}, true,
 		"one package knows which parts of Parquet all engines read"},

@@ -13,6 +13,8 @@ import (
 	awsconfig "github.com/aws/aws-sdk-go-v2/config"
 	"github.com/aws/aws-sdk-go-v2/credentials/processcreds"
 	"github.com/aws/aws-sdk-go-v2/feature/rds/auth"
+
+	"varve/internal/auth/awscreds"
 )
 
 // A Login is whom a token admits, and where.
@@ -26,10 +28,25 @@ type Login struct {
 // regionInHost fits the endpoints of instances, clusters and proxies. Some in China have the region after "rds".
 var regionInHost = regexp.MustCompile(`\.([a-z]+(?:-[a-z]+)+-\d+)\.(?:rds\.)?amazonaws\.com(?:\.cn)?\.?$`)
 
-// Token returns a password that holds for 15 minutes, or until its credentials expire. These come from the default
-// chain of the AWS SDK, which may use the network. Errors contain neither token nor credentials.
-func (l Login) Token(ctx context.Context) (string, error) {
-	cfg, err := awsconfig.LoadDefaultConfig(ctx, awsconfig.WithRegion(cmp.Or(l.Region, regionOf(l.Host))))
+// A Signer makes the tokens of a Login. It is safe for concurrent use.
+type Signer struct {
+	login       Login
+	region      func(*awsconfig.LoadOptions) error
+	credentials *awscreds.Provider
+}
+
+// NewSigner returns a Signer with the credentials of the AWS SDK's default chain. It looks for none yet.
+func NewSigner(l Login) *Signer {
+	region := awsconfig.WithRegion(cmp.Or(l.Region, regionOf(l.Host)))
+	keys := awscreds.New(awscreds.DefaultChain(region), 0) // a token is made when the last one was refused, too
+	return &Signer{login: l, region: region, credentials: keys}
+}
+
+// Token returns a password that holds for 15 minutes, or until its credentials expire. It may use the network. Errors
+// contain neither token nor credentials.
+func (s *Signer) Token(ctx context.Context) (string, error) {
+	l := s.login
+	cfg, err := awsconfig.LoadDefaultConfig(ctx, s.region)
 	if err != nil {
 		return "", fmt.Errorf("read the AWS configuration: %w", err)
 	}
@@ -39,7 +56,7 @@ func (l Login) Token(ctx context.Context) (string, error) {
 	}
 
 	endpoint := net.JoinHostPort(l.Host, strconv.Itoa(int(l.Port)))
-	token, err := auth.BuildAuthToken(ctx, endpoint, cfg.Region, l.User, cfg.Credentials)
+	token, err := auth.BuildAuthToken(ctx, endpoint, cfg.Region, l.User, s.credentials)
 
 	// The SDK quotes what such a process has printed.
 	if _, ok := errors.AsType[*processcreds.ProviderError](err); ok {

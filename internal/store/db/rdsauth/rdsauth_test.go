@@ -50,7 +50,8 @@ func TestWhichRegionSigns(t *testing.T) {
 		"eu-central-1": {Host: host},
 		"ap-south-1":   {Host: "db.example.com"},
 	} {
-		if token, err := login.Token(t.Context()); err != nil || !strings.Contains(token, "%2F"+want+"%2Frds-db") {
+		token, err := NewSigner(login).Token(t.Context())
+		if err != nil || !strings.Contains(token, "%2F"+want+"%2Frds-db") {
 			t.Errorf("%+v: %s, %v", login, token, err)
 		}
 	}
@@ -62,7 +63,7 @@ func TestErrorsHaveARemedyAndNoSecret(t *testing.T) {
 		"run it to see why": "region = ap-south-1\ncredential_process = echo hush\n",
 	} {
 		useProfile(t, profile)
-		_, err := Login{Host: "db.example.com", Port: 5432}.Token(t.Context())
+		_, err := NewSigner(Login{Host: "db.example.com", Port: 5432}).Token(t.Context())
 		if err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "hush") {
 			t.Errorf("want %q, got %v", want, err)
 		}
