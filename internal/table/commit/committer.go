@@ -259,7 +259,7 @@ func (c *Committer) begin(ctx context.Context, t *table.Table, staged []table.Fi
 		return d, err
 	}
 	d.Table.Schema = status.Schema // read after the files, so it has all their columns
-	d.Properties = progress(&status, staged)
+	d.Properties = withoutGC(progress(&status, staged))
 	if !t.Readable() {
 		return d, nil
 	}
@@ -267,7 +267,7 @@ func (c *Committer) begin(ctx context.Context, t *table.Table, staged []table.Fi
 		return d, err
 	}
 	if !status.Known && len(staged) == 0 { // a change of leaders is no reason to write
-		d.Properties = d.Base.Properties
+		d.Properties = withoutGC(d.Base.Properties)
 	}
 	return d, nil
 }

@@ -97,7 +97,8 @@ func TestProgressProperties(t *testing.T) {
 	r.ok(r.store.Report(r.ctx, *r.table(), []table.Report{{Position: position, Cause: table.CauseHistory}}))
 	r.append(999)
 	equal(t, r.metadata().Properties,
-		map[string]string{propertyPercent: "99", propertyLag: "1", propertyCause: "converting history"})
+		map[string]string{propertyPercent: "99", propertyLag: "1", propertyCause: "converting history",
+			propertyGC: "false"})
 
 	// The last offset is a marker.
 	r.ok(r.store.Stage(r.ctx, *r.table(),
@@ -105,7 +106,7 @@ func TestProgressProperties(t *testing.T) {
 	r.run()
 	r.pass(2 * time.Minute)
 	r.run()
-	equal(t, r.metadata().Properties, map[string]string{propertyPercent: "100", propertyLag: "0"})
+	equal(t, r.metadata().Properties, map[string]string{propertyPercent: "100", propertyLag: "0", propertyGC: "false"})
 }
 
 func TestTablesFollowSettings(t *testing.T) {

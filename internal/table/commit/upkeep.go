@@ -17,6 +17,17 @@ const (
 	propertyCause   = "varve.lag.cause"        // absent if the table is complete
 )
 
+// propertyGC tells other catalogs whether they may delete a table's data files, as for a purge or their own maintenance.
+const propertyGC = "gc.enabled"
+
+// withoutGC returns properties that forbid that.
+func withoutGC(properties map[string]string) map[string]string {
+	all := map[string]string{}
+	maps.Copy(all, properties)
+	all[propertyGC] = "false"
+	return all
+}
+
 // progress returns the properties of a table once the staged files are published.
 func progress(s *table.Status, staged []table.File) map[string]string {
 	if !s.Known {
