@@ -37,10 +37,13 @@ var (
 	temporary = none("it is temporary")
 )
 
+// BackupPrefix is what the keys of the backups' indexes begin with.
+const BackupPrefix = "backup/"
+
 // Kinds lists all state in the order of a restore. Callers must not change it.
 var Kinds = []Kind{{
 	Name: Backups, Account: cost.Backups,
-	Keys: []string{"backup/{time}-{id}.json.zst", "backup-parts/{id}/{table}-{n}.zst",
+	Keys: []string{BackupPrefix + "{time}-{id}.json.zst", "backup-parts/{id}/{table}-{n}.zst",
 		"backup-offsets/{time}-{time}-{id}.json.zst", "backup-drill.json", "backup-commits.json.gz"},
 	Roles: Roles{
 		Backup:  step("copies Postgres as of one moment, with the controller's defaults of topic settings"),

@@ -12,6 +12,7 @@ import (
 
 	"varve/backup"
 	"varve/internal/config/feature"
+	"varve/internal/inventory"
 	"varve/metadata"
 	"varve/tiering"
 )
@@ -19,7 +20,7 @@ import (
 // newestBackup returns the index of the newest backup (docs/internals/format/checkpoint.md), and the zero
 // value if there is none.
 func newestBackup(ctx context.Context, b tiering.Bucket) (newest tiering.ObjectInfo, err error) {
-	err = b.List(ctx, "backup/", "", func(o tiering.ObjectInfo) bool {
+	err = b.List(ctx, inventory.BackupPrefix, "", func(o tiering.ObjectInfo) bool {
 		newest = o // keys begin with the time
 		return true
 	})

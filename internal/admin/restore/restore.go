@@ -167,6 +167,7 @@ func (o Options) prepare(ctx context.Context) (uuid.UUID, error) {
 
 	// fill meets the damaged backups again, and names them.
 	c, err := backup.Choose(ctx, o.Bucket, o.Until, slog.New(slog.DiscardHandler))
+	err = explainHidden(ctx, o.Bucket, err)
 	if errors.Is(err, backup.ErrNone) && bucket.Of(o.Bucket).Source() != nil {
 		err = fmt.Errorf("%w. To make a clone of %s, give --clone", err, buckets.SourceSetting)
 	}

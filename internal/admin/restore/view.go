@@ -94,7 +94,7 @@ func ReadView(ctx context.Context, o ViewOptions) (v *View, err error) {
 		return err
 	})
 	if err != nil {
-		return nil, err
+		return nil, explainHidden(ctx, o.Bucket, err)
 	}
 	v.DamagedBackup = damage
 	return v, nil
