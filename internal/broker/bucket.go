@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"sync"
 	"time"
 
 	"github.com/google/uuid"
@@ -14,6 +15,7 @@ import (
 	"varve/internal/bucket"
 	"varve/internal/bucket/buckets"
 	"varve/internal/bucket/cost"
+	"varve/internal/bucket/objstore"
 	"varve/metadata"
 	"varve/tiering"
 )
@@ -57,7 +59,14 @@ func (b *broker) claimBucket(ctx, running context.Context, h *bucket.Handle) err
 	// An empty place belongs to nobody yet. Postgres decides which broker may claim one, so that
 	// brokers with different settings do not claim two.
 	var isNew bool
+	checkListing := sync.OnceValue(func() error { return buckets.CheckListing(ctx, h) })
 	choose := func(ctx context.Context) (chosen, claimed bool, err error) {
+		// This comes before the claim, or the next start would pass. Report tells of other refusals.
+		err = checkListing()
+		if errors.Is(err, objstore.ErrUnordered) || preflight.IsAway(err) {
+			return false, false, err
+		}
+
 		err = preflight.WithPostgres(ctx, b.log, func() error {
 			chosen, claimed, err = b.store.ChooseBucket(ctx, metadata.BrokerID(b.cfg.NodeID))
 			return err

@@ -84,12 +84,23 @@ func (h *Handle) isInSource(key string, err error) bool {
 	return h.cfg.Source != nil && errors.Is(err, objstore.ErrNotFound) && h.cfg.InSource(key)
 }
 
-// List implements objstore.Bucket.
+// List implements objstore.Bucket. It fails with objstore.ErrUnordered at a key that is out of order.
 func (h *Handle) List(ctx context.Context, prefix, after string, f func(objstore.ObjectInfo) bool) error {
 	started, listed := time.Now(), int64(0)
+	previous, isOrdered := after, true
+	check := func(o objstore.ObjectInfo) bool {
+		listed++
+		isOrdered = previous == "" || objstore.MayFollow(previous, o.Key)
+		previous = o.Key
+		return isOrdered && f(o)
+	}
+
 	driver, err := h.forRead(ctx, "list", prefix)
 	if err == nil {
-		err = driver.List(ctx, prefix, after, func(o objstore.ObjectInfo) bool { listed++; return f(o) })
+		err = driver.List(ctx, prefix, after, check)
+	}
+	if !isOrdered {
+		err = &objstore.ObjectError{Op: "list", Key: prefix, Err: objstore.ErrUnordered}
 	}
 	h.metrics.observe(ctx, "list", started, err)
 	h.metrics.charge(prefix, cost.Requests{Puts: h.Classes().ListRequests(listed)}, err)

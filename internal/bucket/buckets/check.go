@@ -20,6 +20,7 @@ import (
 
 	"varve/internal/bucket"
 	"varve/internal/bucket/fence"
+	"varve/internal/bucket/objstore"
 	"varve/internal/bucket/probe"
 	"varve/tiering"
 )
@@ -40,10 +41,19 @@ type CheckStep struct {
 // ErrNotGone says that a store still has an object that was deleted.
 var ErrNotGone = errors.New("the object is still there")
 
-// Check does with two small objects of its own all that Varve does with a bucket, and returns
-// the steps that it took. It puts one object whole, and the other in parts, as Varve puts segments
-// above 64 MiB. It deletes both again.
+// Check does with small objects of its own all that Varve does with a bucket, and returns the steps that it took. It
+// deletes them again.
 func Check(ctx context.Context, b tiering.Bucket) []CheckStep {
+	steps := checkObjects(ctx, b)
+	if slices.ContainsFunc(steps, func(s CheckStep) bool { return s.Err != nil }) {
+		return steps
+	}
+	return append(steps, CheckStep{"list objects in order", CheckListing(ctx, b)})
+}
+
+// checkObjects is Check without listings. It puts one object whole, and another in parts, as Varve puts segments above
+// 64 MiB.
+func checkObjects(ctx context.Context, b tiering.Bucket) []CheckStep {
 	data := []byte("varve looks whether it can use this bucket")
 	whole := CheckPrefix + uuid.NewString()
 	parts := CheckPrefix + uuid.NewString()
@@ -61,23 +71,38 @@ func Check(ctx context.Context, b tiering.Bucket) []CheckStep {
 	// If ctx ended before the last step, the objects may still be there. They get a second chance
 	// to be deleted.
 	if ctx.Err() != nil {
-		tidying, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
-		defer cancel()
-		_ = b.Delete(tidying, []string{whole, parts})
+		_ = deleteProbes(ctx, b, []string{whole, parts})
 	}
 	return steps
+}
+
+// deleteProbes gets another second if ctx has ended.
+func deleteProbes(ctx context.Context, b tiering.Bucket, keys []string) error {
+	if ctx.Err() == nil {
+		return b.Delete(ctx, keys)
+	}
+
+	tidying, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
+	defer cancel()
+	return b.Delete(tidying, keys)
+}
+
+func putProbe(ctx context.Context, b tiering.Bucket, key string, data []byte, inParts bool) error {
+	sum := crc32.Checksum(data, objstore.Castagnoli)
+	return b.Put(ctx, key, bytes.NewReader(data), tiering.PutOptions{Size: int64(len(data)), CRC32C: sum,
+		InParts: inParts})
 }
 
 // PutAndCompare puts an object, and returns an error if the store does not say that it holds these
 // bytes.
 func PutAndCompare(ctx context.Context, b tiering.Bucket, key string, data []byte, inParts bool) error {
-	sum := crc32.Checksum(data, crc32.MakeTable(crc32.Castagnoli))
-	options := tiering.PutOptions{Size: int64(len(data)), CRC32C: sum, InParts: inParts}
-	if err := b.Put(ctx, key, bytes.NewReader(data), options); err != nil {
+	err := putProbe(ctx, b, key, data, inParts)
+	if err != nil {
 		return err
 	}
 
 	// Not every store tells the checksum of what it holds.
+	sum := crc32.Checksum(data, objstore.Castagnoli)
 	info, err := b.Stat(ctx, key)
 	if err == nil && (info.Size != int64(len(data)) || info.CRC32C != nil && *info.CRC32C != sum) {
 		err = fmt.Errorf("%s: %w: the store holds %d bytes of %d", key, tiering.ErrChecksum, info.Size, len(data))
@@ -170,7 +195,7 @@ func Report(ctx context.Context, log *slog.Logger, b tiering.Bucket) {
 	checking, cancel := context.WithTimeout(ctx, checkTimeout)
 	defer cancel()
 
-	for _, step := range Check(checking, b) {
+	for _, step := range checkObjects(checking, b) {
 		// A store that is slow or busy has not shown that it cannot do the step.
 		if checking.Err() != nil || errors.Is(step.Err, tiering.ErrUnavailable) {
 			log.Warn("check of the bucket not finished: the object store is too slow or busy",

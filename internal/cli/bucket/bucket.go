@@ -2,7 +2,6 @@
 package bucket
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -20,7 +19,6 @@ import (
 	"varve/internal/cli/output"
 	"varve/internal/config"
 	"varve/internal/config/configfile"
-	"varve/tiering"
 )
 
 // Command returns varve bucket.
@@ -31,7 +29,7 @@ func Command() *cobra.Command {
 }
 
 // bucketCheckLong is the help of varve bucket check.
-const bucketCheckLong = `Put, read and delete a few small objects in a bucket, and say what fails, why, and what to do.
+const bucketCheckLong = `Put, read, list and delete a few small objects in a bucket, and say what fails, why, and what to do.
 Nothing else in the bucket is touched, and brokers may use it meanwhile. The exit status is 1 if anything failed.
 A warning says if varve topic erase could not delete old versions. Nothing else needs that, so the exit status stays 0.
 A note says until when soft delete keeps what is deleted.
@@ -149,31 +147,26 @@ func runBucketCheck(cmd *cobra.Command, out *output.Format, address string, full
 }
 
 func checkBucket(ctx context.Context, trial *buckets.Trial) CheckedBucket {
-	b := trial.Bucket
-	found := CheckedBucket{NoBucketYet: trial.Unused}
-	probes := &probeRecorder{Bucket: b}
-	defer probes.purge(ctx, b)
-
-	for _, step := range buckets.Check(ctx, probes) {
+	findings := buckets.Examine(ctx, trial.Bucket)
+	found := CheckedBucket{NoBucketYet: trial.Unused, KeepsVersions: findings.KeepsVersions}
+	for _, step := range findings.Steps {
 		o := connect.Outcome{Name: step.What, OK: step.Err == nil}
 		if !o.OK {
 			o.Error = describe(step.Err)
 		}
 		found.Steps = append(found.Steps, o)
 	}
-	found.KeepsVersions = buckets.KeepsVersions(ctx, b)
 	if found.failures() > 0 {
 		return found
 	}
 
-	until, err := softdelete.Probe(ctx, b)
-	if !until.IsZero() {
-		found.SoftDeleteUntil = new(until.UTC())
+	if !findings.SoftDeleteUntil.IsZero() {
+		found.SoftDeleteUntil = new(findings.SoftDeleteUntil.UTC())
 	}
-	if err := cmp.Or(buckets.CheckVersions(ctx, b), err); err != nil {
-		found.ErasureProblem = describe(err)
+	if findings.Erasure != nil {
+		found.ErasureProblem = describe(findings.Erasure)
 	}
-	found.TakeoverProblem = takeoverProblem(ctx, probes)
+	found.TakeoverProblem = findings.TakeoverProblem(describe)
 	return found
 }
 
@@ -222,6 +215,7 @@ func (c CheckedBucket) writeText(out io.Writer) {
 	}
 	if c.ErasureProblem != "" {
 		fmt.Fprintln(out, "warning: varve topic erase has to list, read and delete old versions:", c.ErasureProblem)
+		fmt.Fprintln(out, "note:", buckets.VersionsAreHeld)
 	}
 	if c.TakeoverProblem != "" {
 		fmt.Fprintln(out, "warning:", c.TakeoverProblem)
@@ -229,15 +223,4 @@ func (c CheckedBucket) writeText(out io.Writer) {
 	if c.Full != nil {
 		c.Full.writeText(out)
 	}
-}
-
-// takeoverProblem returns why b is not known to support takeovers after a crash, or nothing.
-func takeoverProblem(ctx context.Context, b tiering.Bucket) string {
-	switch ok, err := buckets.CanFence(ctx, b); {
-	case err != nil:
-		return "it is not known whether the store can fence a broker: " + describe(err)
-	case !ok:
-		return buckets.CannotFence
-	}
-	return ""
 }

@@ -14,7 +14,6 @@ import (
 	"github.com/google/uuid"
 
 	"varve/internal/base/textfmt"
-	"varve/internal/bucket"
 	"varve/internal/bucket/buckets"
 	"varve/internal/bucket/objstore"
 	"varve/internal/bucket/softdelete"
@@ -22,7 +21,7 @@ import (
 	"varve/tiering"
 )
 
-// checkBucket puts, reads and deletes two small objects and a large one in the bucket.
+// checkBucket puts, reads, lists and deletes small objects and a large one in the bucket.
 func (d *doctor) checkBucket(ctx context.Context) []Diagnosis {
 	if d.static.BucketURL == "" {
 		return []Diagnosis{{Subject: "bucket", Status: DiagnosisOK, Found: "none is set: the disks have all records"}}
@@ -45,7 +44,8 @@ func checkStore(ctx context.Context, url, source string, mayHaveMoved bool) []Di
 	defer trial.Close()
 
 	b := trial.Bucket
-	found := judgeBucket(buckets.Check(ctx, b), buckets.KeepsVersions(ctx, b))
+	findings := buckets.Examine(ctx, b)
+	found := judgeBucket(findings.Steps, findings.KeepsVersions)
 	if found[0].Status != DiagnosisOK {
 		return found
 	}
@@ -59,22 +59,33 @@ func checkStore(ctx context.Context, url, source string, mayHaveMoved bool) []Di
 	if trial.Unused {
 		found[0].Found += "; " + buckets.NoBucketYet
 	}
-	found = append(found, checkSoftDelete(ctx, b)...)
+	found = append(found, judgeFindings(findings)...)
 	found = append(found, checkEncryption(ctx, b, url)...)
+	if findings.KeepsVersions && findings.Erasure != nil {
+		return append(found, Diagnosis{Subject: largeObjectSubject, Status: DiagnosisWarning,
+			Found: "not tried", Why: "the store would keep its old version", Do: "run varve bucket check",
+			See: "docs/object-stores.md"})
+	}
 	return append(found, judgeLargeObject(tryLargeObject(ctx, b)))
 }
 
-// checkSoftDelete says nothing if the store has no soft delete.
-func checkSoftDelete(ctx context.Context, b *bucket.Handle) []Diagnosis {
-	const subject = "bucket, soft delete"
-	switch until, err := softdelete.Probe(ctx, b); {
-	case !until.IsZero():
-		return []Diagnosis{{Subject: subject, Status: DiagnosisOK, Found: softdelete.Describe(until)}}
-	case err != nil:
-		return []Diagnosis{{subject, DiagnosisWarning, textfmt.OneLine(buckets.Explain(err)),
-			"no erasure can be complete", "fix it, then run varve bucket check", "docs/erasure.md#soft-delete"}}
+// judgeFindings has the notes and warnings of varve bucket check, for a store that has passed all steps.
+func judgeFindings(f buckets.Findings) (found []Diagnosis) {
+	describe := func(err error) string { return textfmt.OneLine(buckets.Explain(err)) }
+	if !f.SoftDeleteUntil.IsZero() {
+		found = append(found, Diagnosis{Subject: "bucket, soft delete", Status: DiagnosisOK,
+			Found: softdelete.Describe(f.SoftDeleteUntil)})
 	}
-	return nil
+	if f.Erasure != nil {
+		found = append(found, Diagnosis{"bucket, old versions", DiagnosisWarning, describe(f.Erasure),
+			buckets.VersionsAreHeld, "fix it, then run varve bucket check", "docs/erasure.md"})
+	}
+	if problem := f.TakeoverProblem(describe); problem != "" {
+		found = append(found, Diagnosis{"bucket, conditional writes", DiagnosisWarning, problem,
+			"topics with one replica need a takeover after a crash", "keep three replicas, or use another store",
+			"docs/object-stores.md#conditional-writes"})
+	}
+	return found
 }
 
 // checkLocation says nothing while varve.bucket.url is the cluster's one store. checkPostgres reports that server.
@@ -123,6 +134,8 @@ func isUnmounted(ctx context.Context, store *postgres.Store, url string) bool {
 // largeObjectBytes is more than proxies take by default, and little enough for a slow line.
 const largeObjectBytes = 8 << 20
 
+const largeObjectSubject = "bucket, large object"
+
 // tryLargeObject puts a large object, reads it back and deletes it. It returns how long the first
 // two took.
 func tryLargeObject(ctx context.Context, b tiering.Bucket) (put, read time.Duration, err error) {
@@ -158,7 +171,7 @@ func deleteProbe(ctx context.Context, b tiering.Bucket, key string) error {
 
 // judgeLargeObject judges what tryLargeObject has found. A line that is only slow is no error.
 func judgeLargeObject(put, read time.Duration, err error) Diagnosis {
-	const subject = "bucket, large object"
+	const subject = largeObjectSubject
 	size := textfmt.Bytes(largeObjectBytes)
 	if err == nil {
 		return Diagnosis{Subject: subject, Status: DiagnosisOK, Found: fmt.Sprintf("%s are put in %s and read in %s",

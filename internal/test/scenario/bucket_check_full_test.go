@@ -35,7 +35,9 @@ func TestFullBucketCheckOfABrokenStore(t *testing.T) {
 		if strings.Contains(r.URL.Path, "/large") || strings.Contains(r.URL.Path, "/many/") {
 			return &buckettest.Answer{Status: http.StatusBadRequest, Code: "InvalidArgument", Message: secret}
 		}
-		r.URL.RawQuery = strings.Replace(r.URL.RawQuery, "start-after", "ignored", 1)
+		if strings.Contains(r.URL.Query().Get("prefix"), "/list") { // elsewhere, the first steps would notice it
+			r.URL.RawQuery = strings.Replace(r.URL.RawQuery, "start-after", "ignored", 1)
+		}
 		return nil
 	}
 	s := kind.Start(t)

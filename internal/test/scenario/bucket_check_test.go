@@ -26,7 +26,7 @@ func TestBucketCheck(t *testing.T) {
 		t.Run(kind.Name, func(t *testing.T) {
 			s := kind.Start(t)
 			said, err := runVarve(t, "bucket", "check", "--url", urlOf(s))
-			if err != nil || strings.Count(said, " ok\n") != 4 || strings.Contains(said, "varve topic erase") ||
+			if err != nil || strings.Count(said, " ok\n") != 5 || strings.Contains(said, "varve topic erase") ||
 				strings.Contains(said, "warning") == kind.Conditions ||
 				strings.Contains(said, "cannot fence a broker") == kind.Conditions ||
 				strings.Contains(said, "versions") != (kind.Versioning != "") {
@@ -79,7 +79,7 @@ func TestBucketCheckOfMinIO(t *testing.T) {
 	for _, address := range []string{"s3://logs/p?endpoint=http://" + s.Endpoint,
 		"minio://logs/p?secure=false&endpoint=" + s.Endpoint} {
 		if said, err := runVarve(t, "bucket", "check", "--url", address); err != nil ||
-			strings.Count(said, " ok\n") != 4 {
+			strings.Count(said, " ok\n") != 5 {
 			t.Errorf("%s: %v\n%s", address, err, said)
 		}
 	}
