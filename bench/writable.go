@@ -19,8 +19,8 @@ const writableInterval = 50 * time.Millisecond
 
 var writableValue = []byte("probe")
 
-// A writableProbe finds out when each of some partitions first acknowledges a write. It sends the brokers a batch with a
-// wrong checksum, which only a leader looks at, and only then a sound one. Repeated writes would not do: a refusal
+// A writableProbe finds out when each of some partitions first acknowledges a write. It sends the brokers a batch with
+// a wrong checksum, which only a leader looks at, and only then a sound one. Repeated writes would not do: a refusal
 // waits for the acknowledgements in the same response, and writing again meanwhile would add to the load.
 type writableProbe struct {
 	topic  string

@@ -82,7 +82,8 @@ func (pg *simPostgres) electFromBucket() {
 	}
 
 	isLeader := func(b *metadata.Broker) bool { return b.ID == now.partition.Leader }
-	next := bucketisr.Elect(now.partition, now.brokers, bucketisr.Placement{Excludes: isLeader, Turn: pg.w.dice.IntN(4)})
+	rules := bucketisr.Placement{Excludes: isLeader, Turn: pg.w.dice.IntN(4)}
+	next := bucketisr.Elect(now.partition, now.brokers, rules)
 	if next != now.partition && pg.settled() {
 		pg.w.bucket.takenOverIn = next.LeaderEpoch
 	}

@@ -29,7 +29,7 @@ func Command() *cobra.Command {
 }
 
 // bucketCheckLong is the help of varve bucket check.
-const bucketCheckLong = `Put, read, list and delete a few small objects in a bucket, and say what fails, why, and what to do.
+const bucketCheckLong = `Put, read, list and delete small objects in a bucket, and say what fails, why, and what to do.
 Nothing else in the bucket is touched, and brokers may use it meanwhile. The exit status is 1 if anything failed.
 A warning says if varve topic erase could not delete old versions. Nothing else needs that, so the exit status stays 0.
 A note says until when soft delete keeps what is deleted.

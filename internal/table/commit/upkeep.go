@@ -17,7 +17,7 @@ const (
 	propertyCause   = "varve.lag.cause"        // absent if the table is complete
 )
 
-// propertyGC tells other catalogs whether they may delete a table's data files, as for a purge or their own maintenance.
+// propertyGC tells other catalogs whether they may delete a table's data files, in a purge or in maintenance.
 const propertyGC = "gc.enabled"
 
 // withoutGC returns properties that forbid that.

@@ -214,7 +214,8 @@ func TestAPartialLogIsGivenUpIfAnOlderObjectIsMissing(t *testing.T) {
 	c.runUntil(2, "takeover", "partition WHERE leader = -1 AND NOT bucket_in_sync")
 
 	c.store.isGone.Store(false)
-	_, err := kadm.NewClient(c.clientOf(2)).ElectLeaders(c.ctx, kadm.ElectLiveReplica, kadm.TopicsSet{"events": {0: {}}})
+	admin := kadm.NewClient(c.clientOf(2))
+	_, err := admin.ElectLeaders(c.ctx, kadm.ElectLiveReplica, kadm.TopicsSet{"events": {0: {}}})
 	c.check(err)
 	c.expect(c.readerOf(2), c.values...)
 	c.await(0, "partition_loss")

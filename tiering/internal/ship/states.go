@@ -11,7 +11,7 @@ import (
 const (
 	// stateLead is how many objects before a summary its states are taken. By then, those objects have committed them.
 	stateLead = maxInFlight + 1
-	// maxStateBytes bounds the states of a summary. A takeover reads the whole tail of the partitions that are left out.
+	// maxStateBytes bounds the states of a summary. A takeover reads the whole tail of the other partitions.
 	maxStateBytes = 1 << 20
 )
 
