@@ -41,7 +41,7 @@ func (o Options) prepareJoin(ctx context.Context) (uuid.UUID, error) {
 	if later != nil && !own.GivenUp {
 		replaced = own.UsedAt
 	}
-	if err := o.approve(own.ClusterID, of, replaced); err != nil {
+	if err := o.approve(ctx, own.ClusterID, of, replaced); err != nil {
 		return uuid.Nil, err
 	}
 	return own.ClusterID, postgres.PrepareRevival(ctx, o.MetadataURL, o.Log)

@@ -1,11 +1,13 @@
 package restore
 
 import (
+	"context"
 	"errors"
 	"time"
 
 	"github.com/google/uuid"
 
+	"varve/backup"
 	"varve/internal/base/plan"
 	"varve/internal/base/textfmt"
 )
@@ -15,18 +17,30 @@ var ErrNotApproved = errors.New("nothing was changed")
 
 // approve returns nil if the restore of a cluster's metadata as of a time may begin. replaced is the time of the state
 // that the database gives up for it, or zero.
-func (o Options) approve(cluster uuid.UUID, of, replaced time.Time) error {
+func (o Options) approve(ctx context.Context, cluster uuid.UUID, of, replaced time.Time) error {
 	if o.Approve == nil {
 		return nil
 	}
-	approved, err := o.Approve(o.plan(cluster, of, replaced))
+
+	p := o.plan(cluster, of, replaced)
+	if o.DryRun && o.DisksLost && !o.Clone {
+		losses, err := o.planLosses(ctx)
+		if errors.Is(err, backup.ErrNone) { // only Join goes on without one
+			p.Change("finds out only in a real run which records the bucket lacks, because that has no backup")
+		} else if err != nil {
+			return err
+		}
+		p.Add(losses)
+	}
+
+	approved, err := o.Approve(p)
 	if err == nil && !approved {
 		return ErrNotApproved
 	}
 	return err
 }
 
-// plan returns the consequences of a restore. Which records the bucket lacks is known only when it has run.
+// plan returns the consequences of the options.
 func (o Options) plan(cluster uuid.UUID, of, replaced time.Time) (p plan.Plan) {
 	if o.Clone {
 		p.Change("makes a clone of cluster %s as of %s, and only reads the source", cluster, textfmt.UTC(of))

@@ -36,6 +36,8 @@ type Options struct {
 	DisksLost bool
 	// SkipUnreadable lets new records have the offsets of a last upload that is damaged or archived.
 	SkipUnreadable bool
+	// AllowLoss gives up the records behind objects that the bucket is proven to lack.
+	AllowLoss bool
 	// Join says that the database has a backup of Postgres, and is not empty.
 	Join bool
 	// KeepDatabase has Join keep the state of the database, even if the bucket has a later one.
@@ -135,7 +137,7 @@ func (o Options) restore(ctx context.Context, report *Report) error {
 
 	err = (&run{Options: o, cluster: cluster, owner: owner, survey: survey, report: report}).kinds(ctx)
 	switch {
-	case err == nil || errors.Is(err, errOvertaken):
+	case err == nil || errors.Is(err, errOvertaken) || errors.Is(err, errLacksObjects):
 		return err
 	case isPostgresAway(err):
 		return mayBeRepeated(configfile.WrapMetadataError(err))
@@ -186,7 +188,7 @@ func (o Options) prepare(ctx context.Context) (uuid.UUID, error) {
 	if err != nil {
 		return uuid.Nil, err
 	}
-	if err := o.approve(c.ClusterID, c.TakenAt, time.Time{}); err != nil {
+	if err := o.approve(ctx, c.ClusterID, c.TakenAt, time.Time{}); err != nil {
 		return uuid.Nil, err
 	}
 	return c.ClusterID, refill.Prepare(ctx, c.Schema)

@@ -107,7 +107,8 @@ func (r *run) tails(ctx context.Context) error {
 			return err
 		}
 	}
-	targets, err := r.shipped.replay(ctx, r.destination(), r.owner, cmp.Or(r.ScratchDir, os.TempDir()), &r.differences)
+	dir := cmp.Or(r.ScratchDir, os.TempDir())
+	targets, err := r.shipped.replay(ctx, r.destination(), r.owner, dir, &r.differences, r.refuseLosses)
 	if err != nil {
 		return err
 	}

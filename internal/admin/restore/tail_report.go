@@ -16,9 +16,12 @@ type tailReport struct {
 	Recovered []offsetRange `json:"recovered,omitempty"`
 	Gaps      []offsetRange `json:"gaps,omitempty"` // shipped, but behind a gap or damage
 	Damaged   []string      `json:"damaged_objects,omitempty"`
+	Missing   []string      `json:"missing_objects,omitempty"` // that may have led to the gaps which are losses
 	Topics    []topicChange `json:"topics,omitempty"`
 
 	FewerReplicas []fewerReplicas `json:"fewer_replicas,omitempty"`
+
+	lost []*tiering.ReplayTarget // see lostTargets
 }
 
 // An offsetRange is the offsets [From, To) of a partition.
@@ -116,6 +119,14 @@ func (report *Report) addTails(targets []*tiering.ReplayTarget, damaged []string
 		report.say("tail objects bring back %s in %s", textfmt.Count(offsets, "record"),
 			textfmt.Count(len(r.Recovered), "partition"))
 	}
+
+	r.lost = lostTargets(targets)
+	for _, t := range r.lost {
+		r.Missing = append(r.Missing, t.MissingKeys...)
+	}
+	slices.Sort(r.Missing)
+	r.Missing = slices.Compact(r.Missing)
+
 	r.Damaged = damaged
 	for _, key := range damaged {
 		report.say("%s", describeDamagedTail(key))
@@ -130,12 +141,15 @@ func describeDamagedTail(key string) string {
 	return fmt.Sprintf("the tail object %s is damaged or archived", key)
 }
 
-// err returns an error if records may be lost that a repair would bring back. A mere gap is none: a broker
-// may die while an earlier object is still on its way.
+// err returns an error if records are lost, or may be, that a repair would bring back. A gap among the objects that
+// were on their way is none.
 func (r *tailReport) err() error {
-	if len(r.Damaged) == 0 {
-		return nil
+	switch {
+	case len(r.Damaged) > 0:
+		return fmt.Errorf("the restore is complete, but %s: make it readable and restore again, or start the brokers "+
+			"and go on without its records", describeDamagedTail(r.Damaged[0]))
+	case len(r.lost) > 0:
+		return fmt.Errorf("the restore is complete, but has given up %s", describeLoss(r.lost[0]))
 	}
-	return fmt.Errorf("the restore is complete, but %s: make it readable and restore again, or start the brokers and "+
-		"go on without its records", describeDamagedTail(r.Damaged[0]))
+	return nil
 }

@@ -205,14 +205,18 @@ func (t *tails) raiseLogStart(ctx context.Context, target *tiering.ReplayTarget,
 	return err
 }
 
-// replay makes live segments of the tails, in the bucket of owner. dir is for a scratch file.
+// replay makes live segments of the tails, in the bucket of owner. dir is for a scratch file. check is
+// tiering.ReplayOptions.Check.
 func (t *tails) replay(ctx context.Context, bucket tiering.Bucket, owner tiering.Owner, dir string,
-	d *backup.Differences) ([]*tiering.ReplayTarget, error) {
+	d *backup.Differences, check func([]*tiering.ReplayTarget) error) ([]*tiering.ReplayTarget, error) {
 	targets, err := t.targets(ctx, d.Missing)
 	if err != nil {
 		return nil, err
 	}
-	err = t.index.Replay(ctx, targets, tiering.ReplayInto(bucket, owner, dir, t.adopt))
+
+	options := tiering.ReplayInto(bucket, owner, dir, t.adopt)
+	options.Check = check
+	err = t.index.Replay(ctx, targets, options)
 	if err != nil {
 		return nil, err
 	}

@@ -71,6 +71,8 @@ type View struct {
 	Missing []metadata.RemoteSegment
 	// Halves are the later uploads whose index the bucket lacks. They may be under way.
 	Halves []metadata.RemoteSegment
+
+	lost []*tiering.ReplayTarget // see lostTargets
 }
 
 // Close frees the scratch files.
@@ -222,7 +224,7 @@ func (b *viewBuilder) replay(ctx context.Context) (err error) {
 			return fmt.Errorf("%w: set TMPDIR to a directory with free space", err)
 		}
 	}
-	b.targets, err = b.shipped.replay(ctx, b.view.Bucket, owner, b.ScratchDir, &b.differences)
+	b.targets, err = b.shipped.replay(ctx, b.view.Bucket, owner, b.ScratchDir, &b.differences, nil)
 	if err != nil {
 		return err
 	}
@@ -269,6 +271,7 @@ func (b *viewBuilder) finish(ctx context.Context) (err error) {
 		return err
 	}
 	v.Recovery = b.shipped.recovery
+	v.lost = lostTargets(b.targets)
 	v.ShippedAt = b.shipped.index.Newest()
 	v.LostTails = slices.Concat(b.shipped.index.Damaged(), b.shipped.index.MissingSince(v.BackupAt))
 	slices.Sort(v.LostTails)

@@ -42,7 +42,9 @@ restore can take this one back. The command prints the --until for that.
 
 If the brokers still have their disks, they bring back what the bucket lacks. If all disks are lost, give --disks-lost:
 each partition then begins with what the bucket has of it. That includes the tail objects, which brokers write every few
-seconds. The command makes segments of them, and needs scratch space for that.
+seconds. The command makes segments of them, and needs scratch space for that. If later objects prove that the bucket
+lacks one, as a copy may for a while, it stops before brokers can start, and names the object. Repeat the command when
+that has arrived, or give up the records behind it with --allow-loss. --dry-run looks for such objects, too.
 
 With --clone, the command makes another cluster, such as one for staging, while the first one runs. It only reads the
 bucket of that one (varve.bucket.source.url), and so do the clone's brokers. They write to varve.bucket.url, which has
@@ -116,6 +118,7 @@ func Command() *cobra.Command {
 		"the first of log.dirs if it exists, else that for temporary files)")
 	r.output.AddFlag(cmd)
 	r.review.AddFlags(cmd)
+	r.review.AddAllowLossFlag(cmd)
 	cmd.MarkFlagsMutuallyExclusive("dry-run", "drill")
 	cmd.MarkFlagsMutuallyExclusive("take-over", "drill")
 	cmd.MarkFlagsMutuallyExclusive("disks-lost", "drill")
@@ -151,6 +154,7 @@ func (r *restoreOptions) run(ctx context.Context, cmd *cobra.Command) error {
 
 	target := output.NamedTarget("Bucket " + buckets.WithoutUser(r.settings["varve.bucket.url"]))
 	o.DryRun = r.review.DryRun
+	o.AllowLoss = r.review.AllowLoss
 	o.Approve = func(p plan.Plan) (bool, error) { return r.review.Approve(cmd, target, r.output, p) }
 	report, err := restore.Run(ctx, o)
 	if errors.Is(err, restore.ErrNotApproved) {

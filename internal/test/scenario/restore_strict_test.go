@@ -3,6 +3,7 @@ package scenario
 import (
 	"os"
 	"regexp"
+	"strings"
 	"testing"
 
 	"varve/internal/test/testenv"
@@ -43,7 +44,13 @@ func TestARestoreReportsNoLossOnlyIfTheBucketHasAll(t *testing.T) {
 				check(t, os.Remove(first))
 			}
 
-			said := c.restoreSaying(moment, true, "LOST")
+			c.removeBackupsAfter(moment)
+			database := testpg.URL(t)
+			said, err := c.tryRestore(database, "--disks-lost", "--allow-loss")
+			if (err != nil) != test.losesFirst || !strings.Contains(said, "LOST") {
+				t.Fatalf("%v\n%s", err, said)
+			}
+			c.startAnew(database)
 			if flightsLostNothing.MatchString(said) != (test.wantLosses == 0) {
 				t.Errorf("want %d losses:\n%s", test.wantLosses, said)
 			}

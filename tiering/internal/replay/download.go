@@ -47,6 +47,7 @@ func (x *Index) downloadOnce(ctx context.Context, all []*partition, scratch *spo
 			again = append(again, p)
 			return cmp.Or(ctx.Err(), scratch.open())
 		}
+		x.findLoss(p)
 		return p.locate(scratch)
 	})
 	if err != nil {

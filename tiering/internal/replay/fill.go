@@ -20,9 +20,8 @@ const fillBytes = 256 << 10
 // And the sweeper does not keep the objects of an earlier incarnation until segments have their records.
 func (p *partition) mayFill() bool {
 	isWhole := p.FinalOffset != nil && p.End >= *p.FinalOffset
-	isCopy := p.Compacted || len(p.Live) > 0 && p.Live[len(p.Live)-1].IsOfCopy()
 	hasRecords := len(p.extents) > 0 || p.Resume != nil
-	return isWhole && hasRecords && !isCopy && !p.hasEarlierIncarnation
+	return isWhole && hasRecords && !p.isCopy() && !p.hasEarlierIncarnation
 }
 
 // fill offers the extents of p to its local log, and sets Target.Filled if that takes them.

@@ -124,6 +124,11 @@ type Result struct {
 	Shipped  int64
 	Segments []metadata.RemoteSegment // that were published
 	Err      error                    // why not all of them were
+
+	// IsLost says that later objects prove the records up to Shipped lost. It is only set if all objects were read.
+	IsLost bool
+	// MissingKeys has some of the tail objects that may have had the first of them.
+	MissingKeys []string
 }
 
 // Options say what becomes of the records.
@@ -135,6 +140,8 @@ type Options struct {
 	Publish func(context.Context, *Target, *segment.Built) error
 	// ProducersGoOn says that transactional producers are not fenced afterwards.
 	ProducersGoOn bool
+	// Check gets the targets with their offsets, before anything is published. Its error ends Replay. It may be nil.
+	Check func([]*Target) error
 
 	replace func(_ context.Context, b *segment.Built, old uuid.UUID, logStart int64) error // of a restore
 
@@ -185,6 +192,11 @@ func (p *partition) firstWanted() int64 {
 	return max(p.tieredEnd(), p.LogStart)
 }
 
+// isCopy reports whether the segments of p are the copy of a compacted log.
+func (p *partition) isCopy() bool {
+	return p.Compacted || len(p.Live) > 0 && p.Live[len(p.Live)-1].IsOfCopy()
+}
+
 func (p *partition) tieredEnd() int64 { return manifest.TieredEnd(p.Live) }
 
 // Replay continues the segments of targets with their shipped records, and fills in each Result. Each
@@ -200,6 +212,12 @@ func (x *Index) Replay(ctx context.Context, targets []*Target, o Options) error 
 	scratch := &spool{dir: o.Dir, space: o.space, discard: o.Publish == nil}
 	defer scratch.close()
 	if err := x.download(ctx, all, scratch); err != nil || o.Publish == nil {
+		return err
+	}
+	if o.Check != nil {
+		err = o.Check(targets)
+	}
+	if err != nil {
 		return err
 	}
 	if err := x.cutTransactions(ctx, all, scratch, o); err != nil {

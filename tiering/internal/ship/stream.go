@@ -22,7 +22,7 @@ const (
 	// An object has up to maxObjectBytes, or less if memory is scarce.
 	minObjectBytes, maxObjectBytes = 64 << 10, 8 << 20
 	// maxInFlight is how many objects are on their way at a time. Behind them, the logs are the buffer.
-	maxInFlight = 4
+	maxInFlight = tail.MaxInFlight
 	// locateTimeout is how long an object waits for Postgres after a change of leaders.
 	locateTimeout = 500 * time.Millisecond
 	// stallTimeout is how long an object waits for earlier ones before the job fails.

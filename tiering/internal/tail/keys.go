@@ -25,6 +25,10 @@ func (s Stream) prefix() string {
 	return fmt.Sprintf("%s%s/%d-%s/", Prefix, s.Incarnation, s.Broker, s.ID)
 }
 
+// MaxInFlight is how many objects of a stream are on their way at a time. So an object proves that its writer has seen
+// the one stored whose sequence is lower by that much. Readers rely on it.
+const MaxInFlight = 4
+
 // A Key names a tail object. The bytes under a key never change.
 type Key struct {
 	Stream
