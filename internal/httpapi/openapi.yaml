@@ -951,6 +951,7 @@ components:
               now: {type: [number, "null"]}
               in_a_year: {type: [number, "null"]}
               in_a_year_rewritten: {type: [number, "null"]}
+              full_read: {type: [number, "null"]}
         replication:
           type: array
           items:

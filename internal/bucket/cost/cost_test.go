@@ -78,19 +78,23 @@ func TestForecast(t *testing.T) {
 
 func TestSaving(t *testing.T) {
 	t.Parallel()
+	const gets = 256 * 0.0004 / 1000 // for a GiB in the standard class
 	for name, c := range map[string]struct {
 		next Settings
 		want Saving
 	}{
-		"nothing":     {forEver, Saving{}},
-		"retention":   {with(func(s *Settings) { s.RetentionDays = 40 }), Saving{13.8, 96.6, 96.6}},
-		"class":       {with(func(s *Settings) { s.Class = "ONEZONE_IA" }), Saving{0, 3600 * 0.013, 4600 * 0.013}},
-		"compression": {with(func(s *Settings) { s.Compress = true }), Saving{0, 2700 * 0.023, 3450 * 0.023}},
+		"nothing":   {forEver, Saving{FullRead: 4600 * gets}},
+		"retention": {with(func(s *Settings) { s.RetentionDays = 40 }), Saving{13.8, 96.6, 96.6, 400 * gets}},
+		"class": {with(func(s *Settings) { s.Class = "ONEZONE_IA" }),
+			Saving{0, 3600 * 0.013, 4600 * 0.013, 4600 * (0.01 + 256*0.001/1000)}},
+		"compression": {with(func(s *Settings) { s.Compress = true }),
+			Saving{0, 2700 * 0.023, 3450 * 0.023, 4600 * gets}},
 	} {
 		got := steady(100, forEver).Saving(s3Prices(), c.next)
 		near(t, name+", now", got.Now, c.want.Now)
 		near(t, name+", in a year", got.InAYear, c.want.InAYear)
 		near(t, name+", rewritten", got.Rewritten, c.want.Rewritten)
+		near(t, name+", a full read", got.FullRead, c.want.FullRead)
 	}
 }
 

@@ -93,6 +93,8 @@ type Saving struct {
 	Now, InAYear float64
 	// Rewritten is InAYear if the objects that exist already had the new class and compression, too.
 	Rewritten float64
+	// FullRead is what reading all records once would then cost at most, in the store's fees.
+	FullRead float64
 }
 
 // Saving compares the settings of a, which must not be nil, with next.
@@ -111,7 +113,8 @@ func (a Account) Saving(p Prices, next Settings) Saving {
 		}
 		return without.Total() - with.Total()
 	}
-	return Saving{saves(changed, 0), saves(changed, Months), saves(rewritten, Months)}
+	return Saving{Now: saves(changed, 0), InAYear: saves(changed, Months), Rewritten: saves(rewritten, Months),
+		FullRead: p.readAll(rewritten.after(Months, nextDaily))}
 }
 
 // written returns cohorts as they would be with those settings of next that differ from today's.

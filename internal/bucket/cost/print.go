@@ -67,9 +67,11 @@ func (r *Report) Print(out io.Writer) error {
 		trend.Add(when, FormatBytes(p.Bytes), FormatAmount(p.Price), strings.Repeat("█", r.Percent(p)/3))
 	}
 
-	savings := textfmt.Table{Header: []string{"TOPIC", "WITH", "SAVES NOW", "IN A YEAR", "WITH OLD OBJECTS"}}
+	savings := textfmt.Table{Header: []string{"TOPIC", "WITH", "SAVES NOW", "IN A YEAR", "WITH OLD OBJECTS",
+		"ONE FULL READ"}}
 	for _, s := range r.Savings {
-		savings.Add(s.Topic, s.Settings, FormatAmount(s.Now), FormatAmount(s.InAYear), FormatAmount(s.Rewritten))
+		savings.Add(s.Topic, s.Settings, FormatAmount(s.Now), FormatAmount(s.InAYear), FormatAmount(s.Rewritten),
+			FormatAmount(s.FullRead))
 	}
 
 	paths := textfmt.Table{Header: []string{"TOPIC", "PATH", "BETWEEN ZONES", "DIRECT", "BUCKET", "SWITCHING"}}

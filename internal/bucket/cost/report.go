@@ -65,6 +65,7 @@ type SavingRow struct {
 	Now       *float64 `json:"now"`
 	InAYear   *float64 `json:"in_a_year"`
 	Rewritten *float64 `json:"in_a_year_rewritten"`
+	FullRead  *float64 `json:"full_read"`
 }
 
 func known[T int64 | float64](value float64) *T {
@@ -175,7 +176,7 @@ func (r *Report) NoteClass(class string) {
 // AddSaving adds what settings would save on a topic.
 func (r *Report) AddSaving(topic, settings string, s Saving) {
 	r.Savings = append(r.Savings, SavingRow{topic, settings, known[float64](s.Now), known[float64](s.InAYear),
-		known[float64](s.Rewritten)})
+		known[float64](s.Rewritten), known[float64](s.FullRead)})
 }
 
 // Sort puts the largest amounts first, and unknown ones before them.

@@ -93,13 +93,10 @@ func (t *Table) Counterpart(name string) (string, bool) {
 	return Standard, false
 }
 
-// Suggestions returns the classes that are worth trying for history: one that adapts by itself, or else the cool and
-// the cold one.
+// Suggestions returns the classes that are worth trying for history: one that adapts by itself, or else the cool one,
+// and the cold one.
 func (t *Table) Suggestions() []string {
-	if automatic := t.OfTier(Automatic); automatic != "" {
-		return []string{automatic}
-	}
-	return []string{t.OfTier(Cool), t.OfTier(Cold)}
+	return []string{cmp.Or(t.OfTier(Automatic), t.OfTier(Cool)), t.OfTier(Cold)}
 }
 
 // Writable returns the names of the classes in which Varve writes objects.

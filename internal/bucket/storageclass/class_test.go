@@ -36,9 +36,9 @@ func TestClassesHaveCounterparts(t *testing.T) {
 func TestAURLNamesItsProvider(t *testing.T) {
 	t.Parallel()
 	for url, want := range map[string]string{
-		"s3://b/p?region=eu-central-1": "[INTELLIGENT_TIERING]",
-		"file:///d":                    "[INTELLIGENT_TIERING]",
-		"%":                            "[INTELLIGENT_TIERING]",
+		"s3://b/p?region=eu-central-1": "[INTELLIGENT_TIERING GLACIER_IR]",
+		"file:///d":                    "[INTELLIGENT_TIERING GLACIER_IR]",
+		"%":                            "[INTELLIGENT_TIERING GLACIER_IR]",
 		"gs://b/p":                     "[NEARLINE COLDLINE]",
 		"s3://b?endpoint=https://storage.googleapis.com": "[NEARLINE COLDLINE]",
 		"azblob://c/p?account=a":                         "[COOL COLD]",

@@ -26,7 +26,8 @@ list prices of the bucket's provider, then those of the broker setting varve.tie
 lists them all.
 
 --set estimates a saving, and changes nothing. A storage class and compression apply to new objects; WITH OLD OBJECTS
-is the saving in a year if the existing ones had them, too.`,
+is the saving in a year if the existing ones had them, too. ONE FULL READ is what the store would then bill at most for
+reading the topic once.`,
 		Example: `  varve tier cost
   varve tier cost payments --set retention.ms=90d --set varve.tier.storage.class=STANDARD_IA
   varve tier cost --price STANDARD.storage=0.015 --price STANDARD.put=0.0045`,

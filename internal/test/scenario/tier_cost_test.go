@@ -65,7 +65,7 @@ func TestTierCost(t *testing.T) {
 	mib, orders := float64(bytes)/(1<<20), rows["orders"]
 	if *orders.Bytes != bytes || *rows["copy"].Bytes != 0 || *orders.StoragePrice != mib ||
 		math.Round(*orders.RequestPrice) != 100 || math.Abs(*orders.PriceInAYear-100-361*mib) > 0.5 ||
-		rows["(backups)"].Bytes == nil || len(report.Savings) != 2 {
+		rows["(backups)"].Bytes == nil || len(report.Savings) != 3 {
 		t.Errorf("with %d bytes in the bucket:\n%s", bytes, mustSay(t, "", r.as("admin", "tier cost")...))
 	}
 	if report, _ = r.cost("admin", "orders --set varve.tier.compression=zstd"); *report.Savings[0].Now != 0 ||

@@ -47,6 +47,9 @@ func (s *setup) run(ctx context.Context, out io.Writer) error {
 	if err := s.edit(); err != nil {
 		return err
 	}
+	if err := s.chooseClass(environ.From(ctx)); err != nil {
+		return err
+	}
 	if err := s.plan(ctx); err != nil {
 		return err
 	}
