@@ -1,10 +1,9 @@
 package cost
 
-import (
-	"math"
+import "math"
 
-	"varve/internal/bucket/skipindex"
-)
+// ReplayGetBytes is how many uncompressed bytes of a segment a replay reads with one GET.
+const ReplayGetBytes = 4 << 20
 
 // Read returns the price of reading objects of a class once, in so many requests, or NaN if the class is unknown. Where
 // storage gets cheaper while nobody reads, it includes the 90 days until the objects are back in the cheapest tier.
@@ -18,7 +17,7 @@ func (p Prices) Read(class string, gets, bytes int64) float64 {
 func (p Prices) readAll(cohorts []Cohort) (price float64) {
 	for _, c := range cohorts {
 		if c.State == Live {
-			gets := max(c.LogBytes/skipindex.ChunkBytes, c.Segments)
+			gets := max(c.LogBytes/ReplayGetBytes, c.Segments)
 			price += p.Read(c.Class, int64(gets), int64(c.StoredBytes))
 		}
 	}
