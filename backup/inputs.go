@@ -3,6 +3,7 @@ package backup
 import (
 	"cmp"
 	"context"
+	"math"
 	"slices"
 
 	"varve/internal/bucket/compaction"
@@ -85,7 +86,7 @@ func (a *adoption) dropBarred(ctx context.Context, uploads []*tiering.Bundle, d 
 	return nil
 }
 
-// readMissing fills a.missingEnds, and returns the results of compaction among d.Missing.
+// readMissing fills a.missingEnds, and returns the rows of d.Missing.
 func (a *adoption) readMissing(ctx context.Context, d *Differences) (results []metadata.RemoteSegment, _ error) {
 	for ids := range slices.Chunk(d.Missing, forgetBatch) {
 		rows, err := a.manifest.SegmentsByID(ctx, ids)
@@ -94,15 +95,13 @@ func (a *adoption) readMissing(ctx context.Context, d *Differences) (results []m
 		}
 		for _, row := range rows {
 			a.missingEnds[row.TopicPartition] = max(a.missingEnds[row.TopicPartition], row.EndOffset)
-			if row.CompactedTo > 0 {
-				results = append(results, row)
-			}
 		}
+		results = append(results, rows...)
 	}
 	return results, nil
 }
 
-// takeInputs makes the inputs of missing results live, as far as no upload has their offsets.
+// takeInputs makes the inputs of missing results of compaction and merges live, as far as no upload has their offsets.
 func (a *adoption) takeInputs(ctx context.Context, results []metadata.RemoteSegment) error {
 	store := asInputStore(a.manifest)
 	if store == nil || a.editor == nil {
@@ -110,13 +109,21 @@ func (a *adoption) takeInputs(ctx context.Context, results []metadata.RemoteSegm
 	}
 
 	for _, own := range byPartition(results, func(r metadata.RemoteSegment) *metadata.RemoteSegment { return &r }) {
+		held, err := store.HeldInputs(ctx, own[0].TopicPartition, 0, math.MaxInt64)
+		if err != nil {
+			return err
+		}
+		if len(held) == 0 {
+			continue
+		}
+
 		partition, err := a.editor.PartitionSegments(ctx, own[0].TopicPartition, 0)
 		if err != nil {
 			return err
 		}
 		for _, result := range own {
 			for _, gap := range gapsIn(result, partition.Live) {
-				if err := a.fillGap(ctx, store, gap, partition.LogStart); err != nil {
+				if err := a.fillGap(ctx, store, held, gap, partition.LogStart); err != nil {
 					return err
 				}
 			}
@@ -125,7 +132,7 @@ func (a *adoption) takeInputs(ctx context.Context, results []metadata.RemoteSegm
 	return nil
 }
 
-// gapsIn returns the parts of s that none of live has. Only their partition and their offsets count.
+// gapsIn returns the parts of s that none of live has. They differ from s only in their offsets.
 func gapsIn(s metadata.RemoteSegment, live []metadata.RemoteSegment) (gaps []metadata.RemoteSegment) {
 	for _, row := range overlapping(live, &s) {
 		if s.BaseOffset < row.BaseOffset {
@@ -141,16 +148,14 @@ func gapsIn(s metadata.RemoteSegment, live []metadata.RemoteSegment) (gaps []met
 	return gaps
 }
 
-// fillGap does nothing unless the bucket has inputs for all of the gap.
-func (a *adoption) fillGap(ctx context.Context, store compaction.InputStore, gap metadata.RemoteSegment,
-	logStart int64) error {
-	held, err := store.HeldInputs(ctx, gap.TopicPartition, gap.BaseOffset, gap.EndOffset)
-	if err != nil {
-		return err
-	}
-
+// fillGap does nothing unless the bucket has inputs for all of the gap, among held.
+func (a *adoption) fillGap(ctx context.Context, store compaction.InputStore, held []metadata.RemoteSegment,
+	gap metadata.RemoteSegment, logStart int64) error {
 	var usable []metadata.RemoteSegment
 	for i := range held {
+		if held[i].BaseOffset < gap.BaseOffset || gap.EndOffset < held[i].EndOffset {
+			continue
+		}
 		found, err := statObjects(ctx, a.bucket, &held[i])
 		if err != nil {
 			return err
@@ -160,8 +165,18 @@ func (a *adoption) fillGap(ctx context.Context, store compaction.InputStore, gap
 		}
 	}
 
-	inputs := compaction.Cover(usable, max(gap.BaseOffset, logStart), gap.EndOffset)
-	if len(inputs) == 0 {
+	from := max(gap.BaseOffset, logStart)
+	if gap.CompactedTo == 0 {
+		from = gap.BaseOffset
+	}
+	inputs := compaction.Cover(usable, from, gap.EndOffset)
+
+	// A merge changes no byte. Otherwise an erasure has written the segment, and the inputs have its keys.
+	var bytes int64
+	for i := range inputs {
+		bytes += inputs[i].LogBytes
+	}
+	if len(inputs) == 0 || gap.CompactedTo == 0 && bytes != gap.LogBytes {
 		return nil
 	}
 	return store.ReviveInputs(ctx, metadata.SegmentEdit{Partition: gap.TopicPartition, Fence: metadata.Unfenced(),

@@ -128,7 +128,11 @@ func (t *tailDrill) reconcile(ctx context.Context, survey *backup.Survey, _ back
 	if err != nil {
 		return d, nil, err
 	}
-	targets, err := shipped.targets(ctx, d.Missing)
+	missing, err := shipped.readMissing(ctx, d.Missing)
+	if err != nil {
+		return d, nil, err
+	}
+	targets, err := shipped.targets(ctx, missing)
 	if err == nil {
 		err = shipped.index.Replay(ctx, targets, tiering.ReplayOptions{})
 	}

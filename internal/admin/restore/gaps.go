@@ -10,6 +10,7 @@ import (
 
 	"varve/internal/base/plan"
 	"varve/internal/base/textfmt"
+	"varve/metadata"
 	"varve/tiering"
 )
 
@@ -20,11 +21,12 @@ const maxNamedKeys = 3
 var errLacksObjects = errors.New("if this is a copy of the bucket, wait for these objects, and repeat the command. " +
 	"To give the records up, add --allow-loss")
 
-// lostTargets returns those whose tails prove a loss, by name.
+// lostTargets returns those in which later objects prove a loss, by name.
 func lostTargets(all []*tiering.ReplayTarget) []*tiering.ReplayTarget {
 	lost := slices.DeleteFunc(slices.Clone(all), func(t *tiering.ReplayTarget) bool { return !t.IsLost })
 	slices.SortFunc(lost, func(a, b *tiering.ReplayTarget) int {
-		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
+		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition),
+			cmp.Compare(a.From, b.From))
 	})
 	return lost
 }
@@ -32,15 +34,29 @@ func lostTargets(all []*tiering.ReplayTarget) []*tiering.ReplayTarget {
 // describeLoss says which records of t a restore gives up, and why.
 func describeLoss(t *tiering.ReplayTarget) string {
 	lacks := "the tail object or segment with the first of them"
-	if n := len(t.MissingKeys); n > 0 {
-		lacks = strings.Join(t.MissingKeys[:min(n, maxNamedKeys)], ", ")
-		if n > maxNamedKeys {
-			lacks += " and more"
-		}
-		lacks += ", or a segment with the same records"
+	if len(t.MissingKeys) > 0 {
+		lacks = nameSome(t.MissingKeys) + ", and other objects with the same records"
 	}
 	return fmt.Sprintf("offsets %s of %s-%d, because the bucket lacks %s",
 		textfmt.OffsetRange(max(t.End, t.MinEnd), t.Shipped), t.Topic, t.Partition, lacks)
+}
+
+// nameSome lists the first of keys for people.
+func nameSome(keys []string) string {
+	if len(keys) > maxNamedKeys {
+		return strings.Join(keys[:maxNamedKeys], ", ") + " and more"
+	}
+	return strings.Join(keys, ", ")
+}
+
+// keysOf returns the keys of the records of segments, sorted. Forks share some.
+func keysOf(segments []metadata.RemoteSegment) []string {
+	keys := make([]string, len(segments))
+	for i := range segments {
+		keys[i] = tiering.LogKey(&segments[i])
+	}
+	slices.Sort(keys)
+	return slices.Compact(keys)
 }
 
 // refuseLosses is tiering.ReplayOptions.Check. It comes before any segment is made: one that has aborted a transaction
@@ -69,6 +85,12 @@ func (o Options) planLosses(ctx context.Context) (p plan.Plan, _ error) {
 
 	for _, t := range view.lost {
 		p.RemoveAsSideEffect("%s", describeLoss(t))
+	}
+
+	// The real run also tries the inputs of compaction, which a View does not know.
+	if keys := keysOf(view.Missing); len(keys) > 0 {
+		p.Change("has consumers wait for %s that the bucket lacks, unless it has the inputs of their compaction: %s",
+			textfmt.Count(len(keys), "segment"), nameSome(keys))
 	}
 	return p, nil
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/google/uuid"
@@ -17,6 +18,9 @@ import (
 	"varve/tiering"
 )
 
+// maxReportedKeys bounds Report.MissingKeys.
+const maxReportedKeys = 1000
+
 // keepMissing has the cluster wait for the segments that the bucket lacks, and that no upload has
 // replaced. Logs go on behind them.
 func keepMissing(ctx context.Context, store *postgres.Store, d backup.Differences, report *Report) (err error) {
@@ -27,11 +31,37 @@ func keepMissing(ctx context.Context, store *postgres.Store, d backup.Difference
 	for i := range d.Adopted {
 		adopted[i] = d.Adopted[i].ID
 	}
-	if report.Missing, err = store.KeepMissing(ctx, adopted); report.Missing > 0 {
-		report.say("%d segments are not in the bucket: they were deleted after that, or are lost. Consumers wait "+
-			"there, and go on when the objects are back", report.Missing)
+	report.Missing, err = store.KeepMissing(ctx, adopted)
+	if err != nil || report.Missing == 0 {
+		return err
 	}
-	return err
+
+	var kept []metadata.RemoteSegment
+	for ids := range slices.Chunk(d.Missing, 1000) {
+		rows, err := store.SegmentsByID(ctx, ids)
+		if err != nil {
+			return err
+		}
+		isReplaced := func(s metadata.RemoteSegment) bool { return s.State != metadata.SegmentLive }
+		kept = append(kept, slices.DeleteFunc(rows, isReplaced)...)
+		if len(kept) >= maxReportedKeys {
+			break
+		}
+	}
+
+	keys := keysOf(kept)
+	report.addMissingKeys(keys)
+	report.say("%d segments are not in the bucket: they were deleted after that, or are lost. Consumers wait "+
+		"there, and go on when the objects are back: %s", report.Missing, nameSome(keys))
+	return nil
+}
+
+func (report *Report) addMissingKeys(keys []string) {
+	for _, key := range keys {
+		if len(report.MissingKeys) < maxReportedKeys && !slices.Contains(report.MissingKeys, key) {
+			report.MissingKeys = append(report.MissingKeys, key)
+		}
+	}
 }
 
 // withdrawMissingIndexes deals with those of last, the last segments of partitions, whose bundles are not

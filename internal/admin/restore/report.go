@@ -33,6 +33,9 @@ type Report struct {
 	Holes      []Hole      `json:"missing"`
 	LeftAlone  []leftAlone `json:"left_alone"`
 
+	// MissingKeys has some of the objects without which records are missing or given up. One may end with a wildcard.
+	MissingKeys []string `json:"missing_objects,omitempty"`
+
 	Renamed     []renamedTopic `json:"renamed_topics,omitempty"`
 	LostIndexes []lostIndex    `json:"lost_indexes,omitempty"`
 

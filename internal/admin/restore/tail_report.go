@@ -16,7 +16,6 @@ type tailReport struct {
 	Recovered []offsetRange `json:"recovered,omitempty"`
 	Gaps      []offsetRange `json:"gaps,omitempty"` // shipped, but behind a gap or damage
 	Damaged   []string      `json:"damaged_objects,omitempty"`
-	Missing   []string      `json:"missing_objects,omitempty"` // that may have led to the gaps which are losses
 	Topics    []topicChange `json:"topics,omitempty"`
 
 	FewerReplicas []fewerReplicas `json:"fewer_replicas,omitempty"`
@@ -103,13 +102,16 @@ func (report *Report) addFewerReplicas(topic *metadata.Topic, s *tiering.ReplayT
 // addTails says which records tail objects have, and where these fail.
 func (report *Report) addTails(targets []*tiering.ReplayTarget, damaged []string) {
 	slices.SortFunc(targets, func(a, b *tiering.ReplayTarget) int {
-		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
+		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition),
+			cmp.Compare(a.From, b.From))
 	})
 	r, offsets := &report.Tails, 0
+	recovered := map[metadata.TopicPartition]bool{}
 	for _, t := range targets {
 		if t.From < t.End {
 			r.Recovered = append(r.Recovered, offsetRange{t.Topic, t.Partition, t.From, t.End})
 			offsets += int(t.End - t.From)
+			recovered[t.TopicPartition] = true
 		}
 		if t.End < t.Shipped {
 			r.Gaps = append(r.Gaps, offsetRange{t.Topic, t.Partition, t.End, t.Shipped})
@@ -117,15 +119,13 @@ func (report *Report) addTails(targets []*tiering.ReplayTarget, damaged []string
 	}
 	if offsets > 0 {
 		report.say("tail objects bring back %s in %s", textfmt.Count(offsets, "record"),
-			textfmt.Count(len(r.Recovered), "partition"))
+			textfmt.Count(len(recovered), "partition"))
 	}
 
 	r.lost = lostTargets(targets)
 	for _, t := range r.lost {
-		r.Missing = append(r.Missing, t.MissingKeys...)
+		report.addMissingKeys(t.MissingKeys)
 	}
-	slices.Sort(r.Missing)
-	r.Missing = slices.Compact(r.Missing)
 
 	r.Damaged = damaged
 	for _, key := range damaged {

@@ -87,21 +87,11 @@ func (o Options) readTails(ctx context.Context, store tailStore, report *Report)
 	return t, nil
 }
 
-// targets returns the partitions that have a tail. missing are the segments that the bucket lacks.
-func (t *tails) targets(ctx context.Context, missing []uuid.UUID) (targets []*tiering.ReplayTarget, err error) {
+// targets returns the partitions that have a tail.
+func (t *tails) targets(ctx context.Context, missing missingRows) (targets []*tiering.ReplayTarget, err error) {
 	im, err := t.store.Snapshot(ctx)
 	if err != nil {
 		return nil, err
-	}
-	minEnds := map[metadata.TopicPartition]int64{}
-	for ids := range slices.Chunk(missing, 1000) {
-		rows, err := t.store.SegmentsByID(ctx, ids)
-		if err != nil {
-			return nil, err
-		}
-		for i := range rows {
-			minEnds[rows[i].TopicPartition] = max(minEnds[rows[i].TopicPartition], rows[i].EndOffset)
-		}
 	}
 	t.recovery.Stored = func(ctx context.Context, tp metadata.TopicPartition) (*commits.Stored, error) {
 		topic := im.Topics[tp.TopicID]
@@ -111,7 +101,7 @@ func (t *tails) targets(ctx context.Context, missing []uuid.UUID) (targets []*ti
 		}
 		live, err := t.lastSegments(ctx, tp)
 		p := im.Partition(tp)
-		return &commits.Stored{Live: live, LogStart: p.LogStartOffset, MinEnd: minEnds[tp],
+		return &commits.Stored{Live: live, LogStart: p.LogStartOffset, MinEnd: missing.end(tp),
 			CompactedOffset: p.CompactedOffset}, err
 	}
 
@@ -132,7 +122,8 @@ func (t *tails) targets(ctx context.Context, missing []uuid.UUID) (targets []*ti
 				continue
 			}
 
-			target.MinEnd = minEnds[p.TopicPartition]
+			target.MinEnd = missing.end(p.TopicPartition)
+			target.Missing = missing[p.TopicPartition]
 			target.Headless = shipped.FirstEpochs != nil && topic.FirstEpochs == nil
 			target.MayRaiseStart = !t.isOutdated(target)
 			if target.LogStart, err = t.lowerLogStart(ctx, p, target.Live); err != nil {
@@ -209,13 +200,25 @@ func (t *tails) raiseLogStart(ctx context.Context, target *tiering.ReplayTarget,
 // tiering.ReplayOptions.Check.
 func (t *tails) replay(ctx context.Context, bucket tiering.Bucket, owner tiering.Owner, dir string,
 	d *backup.Differences, check func([]*tiering.ReplayTarget) error) ([]*tiering.ReplayTarget, error) {
-	targets, err := t.targets(ctx, d.Missing)
+	missing, err := t.readMissing(ctx, d.Missing)
 	if err != nil {
 		return nil, err
 	}
 
+	// The segments that fill holes are like any other for the transactions at the ends.
 	options := tiering.ReplayInto(bucket, owner, dir, t.adopt)
-	options.Check = check
+	holes, err := t.fillHoles(ctx, d, missing, options)
+	if err != nil {
+		return nil, err
+	}
+	targets, err := t.targets(ctx, missing)
+	if err != nil {
+		return nil, err
+	}
+
+	if check != nil {
+		options.Check = func(ends []*tiering.ReplayTarget) error { return check(slices.Concat(holes, ends)) }
+	}
 	err = t.index.Replay(ctx, targets, options)
 	if err != nil {
 		return nil, err
@@ -228,6 +231,7 @@ func (t *tails) replay(ctx context.Context, bucket tiering.Bucket, owner tiering
 			return nil, err
 		}
 	}
+	targets = append(holes, targets...)
 	return targets, t.doomReplaced(ctx, targets, d)
 }
 
@@ -242,16 +246,21 @@ func (t *tails) adopt(ctx context.Context, e metadata.SegmentEdit) error {
 // doomReplaced has brokers delete the unreadable uploads whose records the tails have brought back. An
 // interrupted restore leaves such objects, and no erasure would end while they are there.
 func (t *tails) doomReplaced(ctx context.Context, targets []*tiering.ReplayTarget, d *backup.Differences) error {
-	written := map[metadata.TopicPartition][]metadata.RemoteSegment{}
+	written := map[metadata.TopicPartition][][]metadata.RemoteSegment{}
 	for _, target := range targets {
-		written[target.TopicPartition] = target.Segments
+		if len(target.Segments) > 0 {
+			written[target.TopicPartition] = append(written[target.TopicPartition], target.Segments)
+		}
 	}
 	var doomed []metadata.RemoteSegment
 	isDoomed := map[uuid.UUID]bool{}
 	d.LeftAlone = slices.DeleteFunc(d.LeftAlone, func(l backup.LeftAlone) bool {
-		s, by := l.Segment, written[l.Segment.TopicPartition]
-		if l.Why == backup.Unreadable && len(by) > 0 && by[0].BaseOffset <= s.BaseOffset &&
-			s.EndOffset <= by[len(by)-1].EndOffset && s.LeaderEpoch <= by[0].LeaderEpoch {
+		s := l.Segment
+		isReplacedBy := func(run []metadata.RemoteSegment) bool {
+			return run[0].BaseOffset <= s.BaseOffset && s.EndOffset <= run[len(run)-1].EndOffset &&
+				s.LeaderEpoch <= run[0].LeaderEpoch
+		}
+		if l.Why == backup.Unreadable && slices.ContainsFunc(written[s.TopicPartition], isReplacedBy) {
 			s.Reason = metadata.ReasonReplaced
 			doomed, isDoomed[s.ID] = append(doomed, s), true
 		}

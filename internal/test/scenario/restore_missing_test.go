@@ -30,7 +30,7 @@ func (c *tieredCluster) restoreWithLoss(flags ...string) string {
 	c.t.Helper()
 	c.lose()
 	database := testpg.URL(c.t)
-	said, err := c.tryRestore(database, append(flags, "--disks-lost")...)
+	said, err := c.tryRestore(database, append(flags, "--disks-lost", "--allow-loss")...)
 	if cli.ExitCode(err) != exitMissing {
 		c.t.Fatalf("%v\n%s", err, said)
 	}

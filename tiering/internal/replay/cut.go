@@ -121,7 +121,7 @@ func (c *cutter) HasMarker(tp metadata.TopicPartition, producer, time int64) boo
 	if l.next == nil && len(l.Live) > 0 {
 		l.next = map[int64]commitlog.TxnEnd{}
 		err := retry(c.ctx, func() error {
-			last, err := segment.FetchBundle(c.ctx, c.cfg.Bucket, &l.Live[len(l.Live)-1])
+			last, err := segment.FetchBundle(c.ctx, c.segments, &l.Live[len(l.Live)-1])
 			if err != nil {
 				return err
 			}
@@ -183,7 +183,7 @@ func (c *cutter) load(tp metadata.TopicPartition, since int64) *cutLog {
 	}
 	for i := range l.Live {
 		if !l.read[i] && l.Live[i].MaxTimestamp >= since {
-			err := retry(c.ctx, func() error { return segment.EachBatch(c.ctx, c.cfg.Bucket, &l.Live[i], from(i, 0)) })
+			err := retry(c.ctx, func() error { return segment.EachBatch(c.ctx, c.segments, &l.Live[i], from(i, 0)) })
 			if !isLost(err) {
 				c.err = cmp.Or(c.err, err)
 			}
@@ -261,7 +261,7 @@ func (c *cutter) abort(tp metadata.TopicPartition, aborted map[int64]int64,
 			continue
 		}
 		err := retry(c.ctx, func() error {
-			old, err := segment.FetchBundle(c.ctx, c.cfg.Bucket, &l.Live[i])
+			old, err := segment.FetchBundle(c.ctx, c.segments, &l.Live[i])
 			if err != nil {
 				return err
 			}
@@ -294,7 +294,7 @@ func (c *cutter) replace(l *cutLog, i int, old *segment.Bundle, aborted map[int6
 		return err
 	}
 	e := extent{position: c.scratch.size} // the next one overwrites it
-	err = segment.EachBatch(c.ctx, c.cfg.Bucket, &row, func(b record.Batch) error {
+	err = segment.EachBatch(c.ctx, c.segments, &row, func(b record.Batch) error {
 		abortMarker(b, aborted)
 		e.bytes += b.Size()
 		return c.scratch.write(b, e.position+e.bytes-b.Size())

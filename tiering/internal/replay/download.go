@@ -47,13 +47,30 @@ func (x *Index) downloadOnce(ctx context.Context, all []*partition, scratch *spo
 			again = append(again, p)
 			return cmp.Or(ctx.Err(), scratch.open())
 		}
-		x.findLoss(p)
-		return p.locate(scratch)
+		return x.finishPlan(p, scratch)
 	})
 	if err != nil {
 		return nil, err
 	}
 	return again, x.readWanted(ctx, wanted, len(objects), scratch)
+}
+
+// finishPlan locates the pieces of p, which are all read. REQUIRES: withSlices.
+func (x *Index) finishPlan(p *partition, scratch *spool) error {
+	if err := p.locate(scratch); err != nil {
+		return err
+	}
+
+	differs, err := p.hasOtherBytes(scratch)
+	if differs {
+		p.differs = true
+		p.extents = nil
+		p.plan()
+	}
+	if p.hole == nil {
+		x.findLoss(p)
+	}
+	return err
 }
 
 // readWanted reads each of so many objects once, and adds the outcome to x.slices.

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"maps"
+	"math"
 	"slices"
 	"sync"
 
@@ -47,8 +48,10 @@ type Config struct {
 
 // An Index is what the directories of the tail objects say. Its methods must be called one at a time.
 type Index struct {
-	cfg    Config
-	starts map[metadata.TopicPartition]int64 // see Survey.ReadIndex; nil: all objects were read
+	cfg Config
+	// segments is where segments are read. A clone or a view has those of FillHoles outside cfg.Bucket.
+	segments objstore.Bucket
+	starts   map[metadata.TopicPartition]int64 // see Survey.ReadIndex; nil: all objects were read
 
 	mu      sync.Mutex // for the workers of one call
 	logs    map[metadata.TopicPartition]*shippedLog
@@ -106,6 +109,7 @@ func compareLeaders(a, b *writer) int {
 // A shippedLog is what the objects have of one partition.
 type shippedLog struct {
 	number  uint32
+	first   int64     // the lowest offset of its records
 	leaders []*writer // the latest first
 	slices  []*slice  // only during withSlices; none is empty
 
@@ -125,8 +129,9 @@ func ReadIndex(ctx context.Context, cfg Config) (*Index, error) {
 }
 
 func newIndex(cfg Config) *Index {
-	return &Index{cfg: cfg, logs: map[metadata.TopicPartition]*shippedLog{}, topics: map[metadata.TopicID]*Topic{},
-		damaged: map[string]bool{}, streams: map[tail.Stream]*shippedStream{}, slices: cfg.Spill.NewTable(rowBytes)}
+	return &Index{cfg: cfg, segments: cfg.Bucket, logs: map[metadata.TopicPartition]*shippedLog{},
+		topics: map[metadata.TopicID]*Topic{}, damaged: map[string]bool{}, streams: map[tail.Stream]*shippedStream{},
+		slices: cfg.Spill.NewTable(rowBytes)}
 }
 
 // listCurrent returns the objects that count, by stream and sequence.
@@ -240,6 +245,7 @@ func (x *Index) add(at tail.Info, o *tail.Object) {
 		}
 		if s.Bytes > 0 {
 			x.topics[s.TopicID].HasRecords = true
+			l.first = min(l.first, s.BaseOffset)
 			row := slice{object: in, leader: leader, base: s.BaseOffset, end: s.EndOffset,
 				position: s.Position, bytes: s.Bytes, crc: s.CRC32C}
 			row.addTo(x.slices, l.number)
@@ -250,7 +256,7 @@ func (x *Index) add(at tail.Info, o *tail.Object) {
 // logOf returns the log of tp, which it adds unless it exists. REQUIRES: mu.
 func (x *Index) logOf(tp metadata.TopicPartition) *shippedLog {
 	if x.logs[tp] == nil {
-		x.logs[tp] = &shippedLog{number: uint32(len(x.logs))}
+		x.logs[tp] = &shippedLog{number: uint32(len(x.logs)), first: math.MaxInt64}
 	}
 	return x.logs[tp]
 }

@@ -4,6 +4,7 @@ import (
 	"maps"
 	"slices"
 
+	"varve/tiering/internal/segment"
 	"varve/tiering/internal/tail"
 )
 
@@ -22,6 +23,11 @@ func (x *Index) findLoss(p *partition) {
 
 	// The tail has later records, and cannot be used without a missing segment.
 	p.IsLost = p.MinEnd > p.End
+	for i := range p.Missing {
+		if p.Missing[i].EndOffset > p.End && len(p.MissingKeys) < maxMissingKeys {
+			p.MissingKeys = append(p.MissingKeys, segment.LogKey(&p.Missing[i]))
+		}
+	}
 
 	// This is the rule of a takeover.
 	isInSync := p.log.inSyncAt.After(p.log.notInSyncAt)
@@ -40,7 +46,7 @@ func (x *Index) findLoss(p *partition) {
 		p.IsLost = true
 	}
 	if p.IsLost {
-		p.MissingKeys = holes
+		p.MissingKeys = append(p.MissingKeys, holes...)
 	}
 }
 

@@ -83,6 +83,8 @@ func (l *shippedLog) choose(from int64) (pieces []piece, end, shipped int64) {
 // plan chooses the pieces of p from the slices that are not known to be unusable, and fills in its Result.
 func (p *partition) plan() {
 	switch {
+	case p.hole != nil:
+		p.planHole()
 	case p.Resume != nil:
 		p.planResumed()
 	case p.Below > 0:
@@ -127,7 +129,7 @@ func (p *partition) planWhole() {
 		}
 	}
 
-	usable := p.End >= p.MinEnd
+	usable := p.End >= p.MinEnd && !p.differs
 	if len(p.Live) > 0 && p.From == tiered {
 		stored, stated := segment.EpochAt(p.base.Epochs, tiered-1), segment.EpochAt(p.log.history(), tiered-1)
 		switch {

@@ -34,7 +34,12 @@ func (p *partition) before() *manifest.EndState {
 // publish makes segments of the extents of p.
 func (p *partition) publish(ctx context.Context, scratch *spool, o Options) error {
 	producers := p.before().Producers
-	for _, some := range splitExtents(p.extents) {
+	parts := splitExtents(p.extents)
+	if p.hole != nil && len(p.Missing) > 0 && len(parts) > 1 { // a repeated restore could not check the rest
+		parts = [][]extent{p.extents}
+	}
+
+	for _, some := range parts {
 		b, err := p.build(scratch, some, producers)
 		if err == nil {
 			err = o.Publish(ctx, p.Target, b)
@@ -116,5 +121,5 @@ func Restoring(bucket objstore.Bucket, owner objstore.Owner, dir string,
 	}
 
 	// A small segment takes five requests in a row, and a restore shares its process with no client.
-	return Options{Dir: dir, Publish: publish, replace: replace, publishers: 3 * maxRequests}
+	return Options{Dir: dir, Publish: publish, replace: replace, bucket: bucket, publishers: 3 * maxRequests}
 }

@@ -34,6 +34,8 @@ type Target struct {
 	Rank int
 	// MinEnd is where segments end that are missing, and may return. The tail replaces all of them or none.
 	MinEnd int64
+	// Missing are those segments. The tail is used only if it has the same bytes at their offsets.
+	Missing []metadata.RemoteSegment
 	// Headless says that the first records may be in no object of this topic, as in a fork. Without
 	// segments, the log then begins with the first shipped record.
 	Headless bool
@@ -58,6 +60,8 @@ type Target struct {
 	Filled bool
 	// StateErr is set by Replay if the tail is left out because objects of the last segments are lost.
 	StateErr error
+
+	hole *hole // see SetHole
 }
 
 // NewTarget returns the Target of partition p of im, or nil if p has no tail. rank is that of the incarnation
@@ -127,7 +131,7 @@ type Result struct {
 
 	// IsLost says that later objects prove the records up to Shipped lost. It is only set if all objects were read.
 	IsLost bool
-	// MissingKeys has some of the tail objects that may have had the first of them.
+	// MissingKeys has some of the objects that may have had the first of them.
 	MissingKeys []string
 }
 
@@ -144,6 +148,8 @@ type Options struct {
 	Check func([]*Target) error
 
 	replace func(_ context.Context, b *segment.Built, old uuid.UUID, logStart int64) error // of a restore
+
+	bucket objstore.Bucket // of a restore: has the live segments, and gets the new ones
 
 	publishers int // at a time; 0: by the size of the tails
 
@@ -173,6 +179,7 @@ type partition struct {
 	log      *shippedLog
 	base     manifest.EndState // behind Live
 	baseLost bool
+	differs  bool    // the tail has other records than the segments had, or may have
 	pieces   []piece // only during withSlices
 	extents  []extent
 	outcome  func(producer, first int64) (commit, known bool) // by commit records; nil: there are none
@@ -286,7 +293,7 @@ func (x *Index) readBases(ctx context.Context, all []*partition, o Options) ([]*
 }
 
 func (x *Index) ends() manifest.EndReader {
-	return manifest.EndReader{Bucket: x.cfg.Bucket, Segments: x.cfg.Segments, Restores: x.cfg.Restores,
+	return manifest.EndReader{Bucket: x.segments, Segments: x.cfg.Segments, Restores: x.cfg.Restores,
 		Suspect: x.cfg.Suspect}
 }
 

@@ -184,7 +184,7 @@ func (x *Index) searchSegments(ctx context.Context, p *partition, search *commit
 			snapshot = before.Producers
 		}
 		open, _ := openIn(snapshot) // a broken one names none
-		if err := segment.EachBatch(ctx, x.cfg.Bucket, &live[i], open.follow(search.note)); err != nil {
+		if err := segment.EachBatch(ctx, x.segments, &live[i], open.follow(search.note)); err != nil {
 			return err
 		}
 	}

@@ -194,6 +194,38 @@ func (s *Store) KeepMissing() (kept []metadata.RemoteSegment, _ error) {
 	return kept, nil
 }
 
+// HeldInputs implements compaction.InputStore, but only above the compacted offset: a Store does not know which
+// earlier inputs have values whose tombstones are gone.
+func (s *Store) HeldInputs(_ context.Context, tp metadata.TopicPartition,
+	from, to int64) (inputs []metadata.RemoteSegment, _ error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	p := s.partition(tp)
+	r, err := s.rowsOf(tp)
+	if err != nil || p == nil {
+		return nil, err
+	}
+
+	for i := range r.others {
+		in := &r.others[i].RemoteSegment
+		if in.State == metadata.SegmentDoomed && in.Reason == metadata.ReasonMerged && in.Shares == nil &&
+			in.BaseOffset >= max(from, p.CompactedOffset) && in.EndOffset <= to {
+			inputs = append(inputs, *in)
+		}
+	}
+	return inputs, nil
+}
+
+// ReviveInputs implements compaction.InputStore.
+func (s *Store) ReviveInputs(ctx context.Context, e metadata.SegmentEdit) error {
+	e.Add = slices.Clone(e.Add)
+	for i := range e.Add {
+		e.Add[i].Reason = ""
+	}
+	_, err := s.AdoptEdit(ctx, e)
+	return err
+}
+
 // AdoptRemoved does nothing: readers get no removed records.
 func (s *Store) AdoptRemoved(context.Context, metadata.RemoteSegment, metadata.RemoteSegment) error {
 	return nil

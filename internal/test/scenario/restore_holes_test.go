@@ -1,0 +1,109 @@
+package scenario
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"varve/internal/test/testenv"
+	"varve/internal/test/testpg"
+)
+
+// loseThreeSegments loses a cluster whose records are in segments and in tail objects. The newest backup knows the
+// segments, or none of them.
+func loseThreeSegments(t *testing.T, isBackedUp bool) *tieredCluster {
+	testenv.CI(t)
+	t.Parallel()
+	c := startTiered(t, fastTails, fastBackups)
+	c.create(smallSegments, "varve.upload.max.age.ms=3600000")
+	moment := backedUpMoment(t, c.brokers[0])
+	for i := range 4 {
+		c.fill(large, i, i+1)
+		c.awaitTail(int64(i + 1))
+	}
+	c.awaitBucket(3)
+	if isBackedUp {
+		moment = time.Now()
+	}
+	c.lose()
+	c.removeBackupsAfter(moment)
+	return c
+}
+
+func TestATailFillsAnyMissingSegment(t *testing.T) {
+	t.Parallel()
+	for name, isBackedUp := range map[string]bool{"that the backup knows": true, "from after the backup": false} {
+		t.Run(name, func(t *testing.T) {
+			c := loseThreeSegments(t, isBackedUp)
+			c.takeAway(0, ".log")
+			c.takeAway(1, "")
+
+			mustSay(t, "0 1 2 3", words(`topic consume flights -o :end -f`, "%o ", "--bucket", "file://"+c.bucket)...)
+			database := testpg.URL(t)
+			if said, err := c.tryRestore(database, "--disks-lost"); err != nil {
+				t.Fatalf("%v\n%s", err, said)
+			}
+			c.startAnew(database)
+			c.wantOffsets("flights", large, offsetsIn(0, 4))
+			c.says("tier verify flights --max-rate 0", " 0 problems")
+		})
+	}
+}
+
+func TestARestoreWaitsForASegmentThatConsumersWouldPassOver(t *testing.T) {
+	c := loseThreeSegments(t, false)
+	check(t, os.RemoveAll(filepath.Join(c.bucket, "tail")))
+	putBack := c.takeAway(1, "")
+
+	database := testpg.URL(t)
+	const key = "/0/00000000000000000001-*"
+	c.wantRefusal(database, []string{"--dry-run"}, "removes offsets 1 to 1 of flights-0", key, "--allow-loss")
+	c.wantRefusal(database, nil, "the restore is not complete", key)
+
+	putBack()
+	if said, err := c.tryRestore(database, "--disks-lost"); err != nil {
+		t.Fatalf("%v\n%s", err, said)
+	}
+	c.startAnew(database)
+	c.wantOffsets("flights", large, offsetsIn(0, 3))
+}
+
+func TestADryRunNamesMissingSegments(t *testing.T) {
+	c := loseThreeSegments(t, true)
+	check(t, os.RemoveAll(filepath.Join(c.bucket, "tail")))
+	key := filepath.Base(c.objects(".log")[1])
+	c.takeAway(1, "")
+
+	mustSay(t, key, words("restore --wait=0 --disks-lost --dry-run --url", testpg.URL(t),
+		"--bucket", "file://"+c.bucket)...)
+	c.wantRefusal(testpg.URL(t), nil, "Consumers wait", key)
+}
+
+// A copy that gets no deletions keeps tail objects that the erasure has replaced.
+func TestATailDoesNotFillWhatAnErasureHasWritten(t *testing.T) {
+	t.Parallel()
+	for name, later := range map[string][]string{"the last segment": nil, "an earlier one": {"c"}} {
+		t.Run(name, func(t *testing.T) {
+			testenv.CI(t)
+			t.Parallel()
+			c := startTiered(t, fastTails, fastBackups)
+			c.create()
+			c.produce(c.client, "a", forgotten, "b")
+			c.awaitTail(3)
+			stale := t.TempDir()
+			check(t, os.CopyFS(stale, os.DirFS(filepath.Join(c.bucket, "tail"))))
+
+			c.set("flights", fastUploads)
+			awaitTiered(t, c.client, 3)
+			c.expect(true, "erase flights --key "+forgotten)
+			c.produce(c.client, later...)
+			c.awaitBucket(int64(3 + len(later)))
+			c.loseWithoutTails()
+			check(t, os.CopyFS(filepath.Join(c.bucket, "tail"), os.DirFS(stale)))
+			c.takeAway(0, "")
+
+			c.wantRefusal(testpg.URL(t), nil, "offsets 0 to 2 are not in the bucket")
+		})
+	}
+}
