@@ -213,6 +213,16 @@ groups:
           summary: "Records of {{ $labels.topic }} do not reach its table."
           runbook: docs/runbooks.md#a-table-falls-behind
 
+      # Queries through Glue fail 15 minutes after the commit that it has missed.
+      - alert: VarveTableNotPublished
+        expr: varve_table_publish_failing > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} cannot update tables in AWS Glue."
+          runbook: docs/runbooks.md#a-table-is-not-published
+
       - alert: VarveUploadsDegraded
         expr: increase(varve_tier_copy_degraded_total[2h]) > 0
         for: 0m

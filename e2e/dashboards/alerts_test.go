@@ -193,6 +193,11 @@ var stories = []story{
 		[]string{`varve_table_due_timestamp_seconds{topic="orders"} = 30+60x9 570x110`},
 		22, "topic: orders", "Records of orders do not reach its table."},
 
+	{"VarveTableNotPublished",
+		[]string{`varve_table_publish_failing{instance="b2"} = 0x9 1x3 0x106`},
+		[]string{`varve_table_publish_failing{instance="b2"} = 0x9 1x110`},
+		15, "instance: b2", "b2 cannot update tables in AWS Glue."},
+
 	{"VarveDeadLettersStuck",
 		[]string{`varve_share_group_dead_letters_failing{consumergroup="workers", topic="jobs"} = 0x9 1x4 0x105`},
 		[]string{`varve_share_group_dead_letters_failing{consumergroup="workers", topic="jobs"} = 0x9 1x110`},

@@ -10,6 +10,7 @@ import (
 	"varve/internal/table"
 	"varve/internal/table/columns"
 	"varve/internal/table/iceberg"
+	"varve/internal/table/publish"
 	"varve/internal/table/work"
 )
 
@@ -55,6 +56,7 @@ type TableRebuild struct {
 type TableInfo struct {
 	TableSummary
 	Location   string           `json:"location"`          // of its objects; empty: it is being created
+	Glue       string           `json:"glue,omitempty"`    // DATABASE.NAME, if tables are published
 	Columns    []TableColumn    `json:"columns,omitempty"` // none without READ on the topic
 	Partitions []TablePartition `json:"partitions,omitempty"`
 	Gaps       []TableGap       `json:"gaps,omitempty"`
@@ -132,11 +134,17 @@ func (v *tablesView) summary(topic string, s tableStatus) TableSummary {
 	case s.HasSuccessor || awaitsRebuild(v.topics[topic], s.Decoding):
 		summary.State = TableRebuilding
 	}
-	if len(s.Errors) > 0 && summary.Cause != "" {
-		summary.Cause += "; " + s.Errors[0].Job + " fails"
+	if others := slices.DeleteFunc(slices.Clone(s.Errors), isPublishError); len(others) > 0 && summary.Cause != "" {
+		summary.Cause += "; " + others[0].Job + " fails"
+	}
+	if slices.ContainsFunc(s.Errors, isPublishError) {
+		summary.Cause = strings.TrimPrefix(summary.Cause+"; Glue is out of date", "; ")
 	}
 	return summary
 }
+
+// isPublishError reports whether e concerns only the entry in Glue, and holds no record back.
+func isPublishError(e table.JobError) bool { return e.Job == publish.ErrorJob }
 
 // awaitsRebuild reports whether a table has yet to follow its topic's own settings. Brokers' defaults may differ.
 func awaitsRebuild(topic work.Topic, has table.Decoding) bool {

@@ -20,6 +20,7 @@ import (
 	"varve/internal/config/feature"
 	"varve/internal/table"
 	"varve/internal/table/datafile"
+	"varve/internal/table/glue"
 	"varve/internal/table/work"
 	"varve/metadata"
 )
@@ -90,6 +91,9 @@ func (s *Service) DescribeTable(ctx context.Context, who Caller, req TableReques
 		}
 		url := buckets.RouteOf(recorded, s.Config.BucketURL).Read
 		info.Location = string(buckets.TableLocation(url)) + status.Prefix()
+	}
+	if address, err := glue.ParseURL(s.Config.TableGlueURL, s.Config.BucketURL); err == nil {
+		info.Glue = address.Database + "." + glue.TableName(req.Topic, req.Latest)
 	}
 	order := v.topics[req.Topic].Config.Table.SortOrder
 	if _, err := datafile.ParseOrder(status.Schema, order); err != nil && status.Rows > 0 {
@@ -221,9 +225,14 @@ func (v *tablesView) status(ctx context.Context, name string, latest bool) (s ta
 	like := table.Table{Topic: v.topics[name].ID, Latest: latest}
 	if s.Status, err = v.Store.Tables().Status(ctx, like); errors.Is(err, table.ErrNotFound) {
 		return tableStatus{Status: table.Status{Table: like, Cause: table.CauseUnknown}}, nil
-	} else if err != nil || !s.HasSuccessor {
+	}
+	if v.Config.TableGlueURL == "" { // no job is left to clear its last error
+		s.Errors = slices.DeleteFunc(s.Errors, isPublishError)
+	}
+	if err != nil || !s.HasSuccessor {
 		return s, err
 	}
+
 	like.Successor = true
 	next, err := v.Store.Tables().Status(ctx, like)
 	if errors.Is(err, table.ErrNotFound) { // it has just taken over

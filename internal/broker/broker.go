@@ -367,6 +367,9 @@ func (b *broker) close() error {
 	if b.reader != nil {
 		b.reader.Close()
 	}
+	if b.tables.glue != nil {
+		b.tables.glue.Close()
+	}
 
 	if err := b.reportIfEmpty(); err != nil {
 		b.log.Info("erasures will not know that this broker's disks are empty", "error", err)

@@ -15,6 +15,7 @@ import (
 	"varve/internal/httpapi"
 	"varve/internal/replication/topicdefaults"
 	"varve/internal/store/postgres"
+	"varve/internal/table/glue"
 	"varve/server"
 )
 
@@ -91,6 +92,10 @@ func unusableSettings(cfg *config.Broker) []error {
 		if cfg.BucketSourceURL != "" {
 			err = buckets.CheckApart(cfg.BucketURL, cfg.BucketSourceURL)
 		}
+		note(err)
+	}
+	if cfg.TableGlueURL != "" {
+		_, err := glue.ParseURL(cfg.TableGlueURL, cfg.BucketURL)
 		note(err)
 	}
 	note(topicdefaults.Check(cfg))

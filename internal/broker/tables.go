@@ -7,6 +7,8 @@ import (
 	"varve/internal/table"
 	"varve/internal/table/commit"
 	"varve/internal/table/feed"
+	"varve/internal/table/glue"
+	"varve/internal/table/publish"
 	"varve/internal/table/work"
 	"varve/metadata"
 )
@@ -23,6 +25,10 @@ type tables struct {
 
 	committer *commit.Committer
 	feed      *feed.Feed
+
+	// These are nil unless tables are published.
+	glue      *glue.Client
+	publisher *publish.Publisher
 }
 
 type tableTopics struct {

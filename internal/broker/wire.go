@@ -116,6 +116,9 @@ func (b *broker) wire(ctx context.Context, node *membership.Node) error {
 	b.publisher.OnImage(takeover.WakeOnLoss(b.peerLost))
 	b.reg.MustRegister(pathMetrics{b})
 	b.wireTables()
+	if err := b.wireGlue(ctx); err != nil {
+		return err
+	}
 	if err := b.wireMirrors(); err != nil {
 		return err
 	}

@@ -128,7 +128,8 @@ type Broker struct {
 	// varve.balance* and varve.replace.after.ms
 	Balance Balance
 
-	TableRateBytes int64 // varve.table.rate.bytes
+	TableRateBytes int64  // varve.table.rate.bytes
+	TableGlueURL   string // varve.table.glue.url; empty: tables are not published
 	// group.share.max.share.sessions. ShareGroup returns the other settings of share groups.
 	ShareMaxSessions int
 
@@ -175,6 +176,7 @@ func (b *Broker) parse() (mistakes []error) {
 	b.Registry = registryOf(text)
 	b.Balance = balanceOf(text, number)
 	b.TableRateBytes = number(tableRate)
+	b.TableGlueURL = text(TableGlue)
 	b.parseShare(text, number)
 	b.OpenListeners = text("varve.open.listeners.enable") == "true"
 	b.AuditLog = text("varve.audit.log")

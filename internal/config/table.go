@@ -21,6 +21,9 @@ const (
 	TableSortOrder = "varve.table.sort.order"
 )
 
+// TableGlue is the broker setting with the database of AWS Glue to which tables are published.
+const TableGlue = "varve.table.glue.url"
+
 const (
 	tableInterval  = "varve.table.commit.interval.ms"
 	tableSnapshots = "varve.table.snapshot.retention.ms"
@@ -71,9 +74,13 @@ func icebergTopicTable() []Def {
 }
 
 func icebergTable() []Def {
-	return []Def{brokerNumber(tableRate, Long, "33554432", true, 1, math.MaxInt64,
-		"Max uncompressed bytes per second of history that a broker converts or rewrites for tables. New records "+
-			"are not limited.")}
+	return []Def{
+		brokerNumber(tableRate, Long, "33554432", true, 1, math.MaxInt64,
+			"Max uncompressed bytes per second of history that a broker converts or rewrites for tables. New records "+
+				"are not limited."),
+		brokerText(TableGlue, "", "The database of AWS Glue to which all tables are published, as in "+
+			"glue://kafka?region=eu-central-1. Needs an s3:// bucket. Give all brokers the same."),
+	}
 }
 
 func tableText(name, doc string) Def {

@@ -1226,6 +1226,7 @@ components:
         oldest_snapshot: {type: [string, "null"], format: date-time}
         snapshot_gap_ms: {type: integer, description: The longest between two snapshots. 0 if none was thinned out.}
         location: {type: string, description: The prefix of the table's objects.}
+        glue: {type: string, description: Its database and name in AWS Glue. Errors of the job publish concern it.}
         until: {type: object, additionalProperties: {type: integer}, description: Last stable offsets by partition.}
         pending: {type: [integer, "null"], description: Offsets below until that engines do not see yet.}
         columns:

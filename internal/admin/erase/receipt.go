@@ -61,6 +61,10 @@ var notSearched = []inventory.Unchecked{
 		"too, or expire them by a lifecycle rule"},
 }
 
+// otherCatalogs is in Receipt.NotChecked for a topic with a table. Inferred columns are named by records.
+var otherCatalogs = inventory.Unchecked{Kind: inventory.Tables,
+	Reason: "other catalogs, such as AWS Glue: they have the table's column names until their next update"}
+
 type receiptPartition struct {
 	Partition int32 `json:"partition"`
 	Below     int64 `json:"below_offset"` // -1: its leader has yet to say
@@ -230,6 +234,9 @@ func newReceipt(s postgres.ErasureState, places []postgres.ErasedPlace, related 
 	}
 	r.Complete = erased && len(r.Left) == 0
 	r.NotChecked = slices.Concat(notSearched, formerDisks(s))
+	if r.Table != "" {
+		r.NotChecked = append(r.NotChecked, otherCatalogs)
+	}
 	return r
 }
 

@@ -1,9 +1,10 @@
-// Package awscreds provides the AWS credentials with which Varve signs: for S3, RDS and MSK.
+// Package awscreds provides the AWS credentials with which Varve signs: for S3, Glue, RDS and MSK.
 package awscreds
 
 import (
 	"context"
 	"errors"
+	"strings"
 	"sync"
 	"time"
 
@@ -117,7 +118,7 @@ func (p *Provider) renew(ctx context.Context) (aws.Credentials, error) {
 // Drop has the next Retrieve wait for new credentials, if err says that a service has found the last ones expired.
 func (p *Provider) Drop(err error) {
 	var refusal interface{ ErrorCode() string }
-	if !errors.As(err, &refusal) || refusal.ErrorCode() != ExpiredToken {
+	if !errors.As(err, &refusal) || !strings.HasPrefix(refusal.ErrorCode(), ExpiredToken) {
 		return
 	}
 
@@ -126,5 +127,5 @@ func (p *Provider) Drop(err error) {
 	p.mu.keys = aws.Credentials{}
 }
 
-// ExpiredToken is the error code of S3 for temporary credentials that have expired.
+// ExpiredToken is the error code of S3 for temporary credentials that have expired. That of Glue begins with it.
 const ExpiredToken = "ExpiredToken"

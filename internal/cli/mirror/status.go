@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -17,6 +18,7 @@ import (
 	"varve/internal/cluster/mirrorstate"
 	"varve/internal/httpapi"
 	"varve/internal/mirror"
+	"varve/internal/table/publish"
 )
 
 const tableCheckInterval = time.Minute
@@ -99,8 +101,9 @@ func awaitTable(cmd *cobra.Command, a connect.Admin, req admin.TableRequest) err
 		}
 
 		now := *cmp.Or(info.Pending, &pending)
-		if now == pending && len(info.Errors) > 0 {
-			return fmt.Errorf("its job %s fails: see varve table describe %s", info.Errors[0].Job, req.Topic)
+		failures := slices.DeleteFunc(info.Errors, func(e admin.TableError) bool { return e.Job == publish.ErrorJob })
+		if now == pending && len(failures) > 0 {
+			return fmt.Errorf("its job %s fails: see varve table describe %s", failures[0].Job, req.Topic)
 		}
 		pending, req.Until = now, info.Until
 	}

@@ -47,6 +47,9 @@ func sections(info *admin.TableInfo, wide bool) []*textfmt.Table {
 		summary.Rows = append(summary.Rows, []string{name, line.Rows[0][i+1]})
 	}
 	summary.Add("LOCATION", cmp.Or(info.Location, "-"))
+	if info.Glue != "" {
+		summary.Add("IN GLUE", info.Glue)
+	}
 	summary.Add("ROWS WITH kafka_rest", orUnknown(info.RestRows))
 	if info.OldestSnapshot != nil {
 		spacing := "every commit"

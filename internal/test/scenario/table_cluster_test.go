@@ -46,7 +46,7 @@ type tableCluster struct {
 	hook     atomic.Pointer[func(*http.Request) *buckettest.Answer]
 }
 
-func startTableCluster(t *testing.T, enabled bool) *tableCluster {
+func startTableCluster(t *testing.T, enabled bool, options ...testcluster.ClusterOption) *tableCluster {
 	t.Parallel()
 	c := &tableCluster{t: t}
 	c.hook.Store(new(buckettest.Forbids()))
@@ -54,7 +54,7 @@ func startTableCluster(t *testing.T, enabled bool) *tableCluster {
 		Refuse: func(r *http.Request) *buckettest.Answer { return (*c.hook.Load())(r) }}.NewStore()
 	built := testcluster.New(t, testcluster.ManualJobs(), testcluster.MockBucket(mock), testcluster.Registry(),
 		testcluster.Settings("log.segment.delete.delay.ms=0", "varve.console.local.enable=true"),
-		inprocess.Run(func(settings *config.Broker) { c.settings = settings }))
+		inprocess.Run(func(settings *config.Broker) { c.settings = settings }), testcluster.Options(options...))
 	c.built, c.broker = built, built.Broker(1)
 	database := built.DatabaseURL()
 
