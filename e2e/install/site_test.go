@@ -3,7 +3,6 @@
 package install
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"os"
@@ -69,8 +68,7 @@ func newSite(t *testing.T) *site {
 
 // findMinIOClient returns the path of mc, a name that a file manager has, too.
 func findMinIOClient(t *testing.T) string {
-	home, _ := os.UserHomeDir() // without one, mc is not found
-	mc := filepath.Join(cmp.Or(os.Getenv("VARVE_STORES"), home+"/.cache/varve-stores"), "mc/bin/mc")
+	mc := filepath.Join(testminio.ToolDir(), "mc")
 	if _, err := exec.LookPath(mc); err != nil {
 		lacks(t, "MinIO's client is missing: testdata/stores/stores.sh installs it")
 	}

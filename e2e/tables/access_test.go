@@ -65,18 +65,23 @@ func TestOnlyReadersGetIn(t *testing.T) {
 
 // startSecure runs a broker with the users of varve dev --secure, and TLS on the HTTP port, too.
 func startSecure(t *testing.T) *testcluster.Broker {
-	s, dir, database := newShell(t), t.TempDir(), testpg.URL(t)
+	return startSecureWith(t, map[string]string{"varve.metadata.url": testpg.URL(t)})
+}
+
+func startSecureWith(t *testing.T, own map[string]string, env ...string) *testcluster.Broker {
+	s, dir, database := newShell(t), t.TempDir(), own["varve.metadata.url"]
 	secrets, err := dev.NewDevSecurity(filepath.Join(dir, "secure"), "127.0.0.1:0")
 	s.must(err)
 	s.must(secrets.Enrol(s.ctx, database, slog.New(slog.DiscardHandler)))
 	settings := secrets.Settings()
 	maps.Copy(settings, map[string]string{"node.id": "1", "listeners": "SASL_SSL://127.0.0.1:0",
 		"varve.http.listen": "127.0.0.1:0", "varve.http.security.protocol": "SASL_SSL", "log.dirs": dir + "/log",
-		"varve.metadata.url": database, "varve.bucket.url": "file://" + dir + "/bucket"})
+		"varve.bucket.url": "file://" + dir + "/bucket"})
+	maps.Copy(settings, own)
 	text, err := json.Marshal(settings)
 	s.must(err)
 	s.must(os.WriteFile(dir+"/varve.yaml", text, 0o600))
-	return testcluster.StartBroker(t, dir, dir+"/varve.yaml")
+	return testcluster.StartBroker(t, dir, dir+"/varve.yaml", env...)
 }
 
 type user struct {

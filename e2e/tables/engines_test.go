@@ -79,6 +79,10 @@ func clientsScript(t *testing.T) string {
 // query returns all rows of the tables, from an engine that has only what varve table connect prints.
 func (s shell) query(engine string, tables ...string) (rows map[string][]row, err error) {
 	setup := strings.ReplaceAll(s.varve("table", "connect", engine), "<password>", s.password)
+	return s.queryWith(engine, setup, tables...)
+}
+
+func (s shell) queryWith(engine, setup string, tables ...string) (rows map[string][]row, err error) {
 	output := filepath.Join(s.t.TempDir(), "rows.json")
 	args := append([]string{"table", engine, "/dev/stdin", output}, tables...)
 	if _, err := s.run(setup, clientsScript(s.t), args...); err != nil {

@@ -147,29 +147,37 @@ func (s *scene) awaitTables() kadm.ListedOffsets {
 }
 
 func (s *scene) erase(key string) {
-	ended := make(chan error, len(s.names))
-	for _, name := range s.names {
+	eraseQuickly(s.shell, s.Postgres.URL(), s.config(), key, s.names...)
+}
+
+// eraseQuickly returns the receipts.
+func eraseQuickly(s shell, databaseURL, config, key string, topics ...string) string {
+	ended, receipts := make(chan error, len(topics)), make([]string, len(topics))
+	for i, name := range topics {
 		go func() {
-			_, err := s.run("", testcluster.Binary(s.t), "topic", "erase", name, "--key", key, "--config", s.config())
+			var err error
+			receipts[i], err = s.run("", testcluster.Binary(s.t), "topic", "erase", name, "--key", key,
+				"--config", config)
 			ended <- err
 		}()
 	}
 	// Replaced objects would stay for minutes, and uploads of the killed brokers for hours.
-	database := testpg.Connect(s.t, s.Postgres.URL())
+	database := testpg.Connect(s.t, databaseURL)
 	testcluster.Eventually(s.t, 3*timeout, func() error {
 		database.Exec(s.t, `UPDATE remote_segment SET changed_at = now() - interval '5 hours'
 			WHERE state = 2 OR state = 0 AND changed_at < now() - interval '10 seconds'`)
 		database.Exec(s.t, `UPDATE iceberg_object
 			SET changed_at = now() - interval '5 hours', delete_at = now() - interval '1 hour'
 			WHERE state = 4 OR state = 0 AND changed_at < now() - interval '10 seconds'`)
-		if len(ended) < len(s.names) {
+		if len(ended) < len(topics) {
 			return errors.New("the erasures go on")
 		}
 		return nil
 	})
-	for range s.names {
+	for range topics {
 		s.must(<-ended)
 	}
+	return strings.Join(receipts, "")
 }
 
 // consume returns the rows of the committed records below ends, by topic.

@@ -5,7 +5,7 @@ set -euo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 cache=${VARVE_CLIENTS:-$HOME/.cache/varve-clients}
 
-usage() { echo "usage: clients.sh install | list | run NAME ADDRESS | first NAME ADDRESS TIMES | queue NAME ADDRESS GROUP TOPIC MODE | python NAME ARGS... | java CLASS ARGS... | connect PROPERTIES | debezium PROPERTIES CONNECTOR | mirror PROPERTIES | streams ADDRESS DIRECTORY | flink ADDRESS DIRECTORY | avro CLASS ARGS... | registry NAME | install-tables | duckdb ARGS... | duckdb-home | table ENGINE SETUP OUTPUT TABLE..." >&2; exit 2; }
+usage() { echo "usage: clients.sh install | list | run NAME ADDRESS | first NAME ADDRESS TIMES | queue NAME ADDRESS GROUP TOPIC MODE | python NAME ARGS... | java CLASS ARGS... | connect PROPERTIES | debezium PROPERTIES CONNECTOR | mirror PROPERTIES | streams ADDRESS DIRECTORY | flink ADDRESS DIRECTORY | avro CLASS ARGS... | registry NAME | install-tables | install-catalogs | federate PORT PROPERTY... | moto PORT | duckdb ARGS... | duckdb-home | table ENGINE SETUP OUTPUT TABLE..." >&2; exit 2; }
 
 # once NAME FILE... -- COMMAND...: runs the command into $cache/NAME unless it did so for the same files.
 once() {
@@ -63,6 +63,11 @@ install_tables() {
   once duckdb "$here/tables/requirements.txt" -- install_duckdb
 }
 
+install_catalogs() {
+  install_java catalogs
+  install_python moto catalogs
+}
+
 install() {
   install_tables
   install_python python python
@@ -79,13 +84,14 @@ install() {
   install_jars debezium debezium
   install_python engines engines
   install_jars spark engines
+  install_catalogs
   once rust "$here"/rust/Cargo.toml "$here"/rust/src/* -- install_rust
 }
 
 duckdb() { HOME=$cache/duckdb exec "$cache/duckdb/duckdb" "$@"; }
 
 table() {
-  HOME=$cache/duckdb SPARK_JARS=$cache/spark PYTHONPATH=$cache/tables:$cache/engines exec python3 "$here/tables/read.py" "$@"
+  HOME=$cache/duckdb SPARK_JARS=$cache/spark PYTHONPATH=$cache/tables:$cache/engines:$cache/moto exec python3 "$here/tables/read.py" "$@"
 }
 
 python() { PYTHONPATH=$cache/python exec python3 "$here/python/$1.py" "${@:2}"; }
@@ -151,6 +157,9 @@ registry() {
 case ${1:-} in
   install) install ;;
   install-tables) install_tables ;;
+  install-catalogs) install_catalogs ;;
+  federate) java_of catalogs FederatingCatalog "${@:2}" ;;
+  moto) PYTHONPATH=$cache/moto exec python3 -m moto.server -H 127.0.0.1 -p "$2" ;;
   duckdb) duckdb "${@:2}" ;;
   duckdb-home) echo "$cache/duckdb" ;;
   table) (($# >= 5)) || usage; table "${@:2}" ;;

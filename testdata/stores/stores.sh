@@ -13,8 +13,8 @@ install() {
     npm install --prefix "$cache" --no-audit --no-fund --loglevel error azurite@3.37.0
   [[ -x $cache/fake-gcs-server ]] || GOBIN=$cache go install github.com/fsouza/fake-gcs-server@v1.56.1
   [[ -x $cache/conda/bin/garage ]] || micromamba create -y -q -p "$cache/conda" -c conda-forge seaweedfs=4.18 garage=2.2.0
-  # MinIO's client, for the commands of docs/deploy.md.
-  [[ -x $cache/mc/bin/mc ]] || micromamba create -y -q -p "$cache/mc" -c conda-forge minio-client
+  # For the commands of docs/deploy.md and docs/protect-history.md.
+  [[ -x $cache/mc/bin/rclone ]] || micromamba create -y -q -p "$cache/mc" -c conda-forge minio-client rclone
 }
 
 # background runs a server that ends with this process.
