@@ -159,3 +159,39 @@ func TestUpgradeOfTheReleasedChart(t *testing.T) {
 	}
 	r.expectBrokers(12)
 }
+
+// TestOnlyANewReleaseGetsIntelligentTiering has no pods, so nothing asks Amazon.
+func TestOnlyANewReleaseGetsIntelligentTiering(t *testing.T) {
+	testenv.All(t)
+	const class = "INTELLIGENT_TIERING"
+	stopped := []string{required, insecure, `{replicas: 0, hooks: {enabled: false}}`}
+	if strings.Contains(render(t, stopped...), class) {
+		t.Error("helm template, which cannot tell a new release, sets the class")
+	}
+
+	r := newRelease(t)
+	want := func(isSet bool, when string) {
+		t.Helper()
+		var config struct{ Data map[string]string }
+		r.do("GET", core+"/configmaps/varve", "", &config)
+		if strings.Contains(config.Data["varve.yaml"], class) != isSet {
+			t.Errorf("%s:\n%s", when, config.Data["varve.yaml"])
+		}
+	}
+
+	r.values = stopped
+	r.upgrade(`{}`)
+	want(true, "after the installation")
+	r.upgrade(`settings: {num.partitions: 2}`)
+	want(true, "after an upgrade")
+	r.upgrade(`settings: {varve.tier.storage.class: GLACIER_IR}`)
+	want(false, "with another class")
+
+	r.helm("", nil, "uninstall", "varve")
+	r.values = stopped
+	r.upgrade(`bucket: {url: "s3://varve?endpoint=https://minio.test"}`)
+	want(false, "on another store")
+	r.values = stopped
+	r.upgrade(`{}`)
+	want(false, "after an upgrade of a release without the class")
+}

@@ -107,6 +107,7 @@ audit:
 
 # Settings of the brokers (docs/configuration.md). With three brokers or more, the chart begins with
 # default.replication.factor=3 and min.insync.replicas=2, unless stateless. Put numbers of more than 15 digits in quotes.
+# On Amazon S3, helm install adds varve.tier.storage.class=INTELLIGENT_TIERING, and upgrades keep what a release has.
 settings:
   log.retention.ms: auto # for ever, unless you set log.retention.hours or log.retention.minutes
 

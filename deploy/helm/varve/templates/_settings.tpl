@@ -51,11 +51,29 @@ varve.bucket.url: {{ .Values.bucket.url | quote }}
 {{- end }}
 {{- end -}}
 
+{{/*
+The storage class of a release that was new on Amazon S3, or nothing. Its ConfigMap remembers that. Without access to
+Kubernetes, as under helm template, every release looks new, and so none gets a class.
+*/}}
+{{- define "varve.tierClass" -}}
+{{- $url := .Values.bucket.url | toString -}}
+{{- if and .Values.bucket.enabled (hasPrefix "s3://" $url) (not (regexMatch "[?&](endpoint|profile)=" $url)) (not (include "varve.hasEnv" (list . "AWS_ENDPOINT_URL" "AWS_ENDPOINT_URL_S3"))) -}}
+{{- with lookup "v1" "ConfigMap" .Release.Namespace (include "varve.name" .) -}}
+{{- get (.metadata.annotations | default dict) "varve/default-storage-class" -}}
+{{- else -}}
+{{- if and .Release.IsInstall (lookup "v1" "ConfigMap" .Release.Namespace "") }}INTELLIGENT_TIERING{{ end -}}
+{{- end -}}
+{{- end -}}
+{{- end -}}
+
 {{/* The settings that the value `settings` may change. */}}
 {{- define "varve.defaultSettings" -}}
 {{- $factor := empty .Values.stateless | ternary (int .Values.replicas | default 3 | min 3) 1 -}}
 default.replication.factor: {{ $factor }}
 min.insync.replicas: {{ eq (int $factor) 3 | ternary 2 1 }}
+{{- with include "varve.tierClass" . }}
+varve.tier.storage.class: {{ . }}
+{{- end }}
 {{- if and .Values.storage.ephemeral (include "varve.isLess" (list .Values.storage.size "10Gi")) }}
 varve.tier.cache.bytes: "{{ include "varve.quantity" .Values.storage.size | mulf 0.1 | int64 }}"
 {{- end }}

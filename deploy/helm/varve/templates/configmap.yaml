@@ -3,6 +3,9 @@ apiVersion: v1
 kind: ConfigMap
 metadata:
   {{- include "varve.metadata" . | nindent 2 }}
+  {{- with include "varve.tierClass" . }}
+  annotations: {varve/default-storage-class: {{ . }}}
+  {{- end }}
 data:
   varve.yaml: |
     {{- include "varve.settings" . | trim | nindent 4 }}
