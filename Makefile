@@ -102,7 +102,7 @@ test-bench: build ## whether the measures of long histories, sustained loads, re
 	go run ./bench -pairs 1 -length 2s -warm 2s -systems varve -measures max-java,max-librdkafka
 	go run ./bench -pairs 1 -length 1s -compare bin/varve,bin/varve -measures max-batches
 	go run ./bench -pairs 1 -size 40 -search-mb 5 -measures replay-bucket,replay-slow-group,search
-	go run ./bench -pairs 1 -length 1s -size 100 -measures amplification,state-restore
+	go run ./bench -pairs 1 -length 1s -size 100 -measures amplification,state-restore,bucket-codecs
 	go run ./bench -pairs 1 -takeover-partitions 60 -takeover-rate 2 -takeover-load 5s -takeover-settle 3s -measures takeover
 
 # Counted, not timed: when -fuzztime is a duration, go's coordinator may report its own deadline as a failure (golang/go#75804).

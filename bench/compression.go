@@ -36,17 +36,22 @@ func compressionOperation() operation {
 		shown: []string{timesSmaller, rawReplay, compressedReplay, replayPercent}}
 }
 
-// flightBatches returns the demo's records as JSON objects, with the names of the data set's columns.
+// flightJSON returns a record of the demo as a JSON object, with the names of the data set's columns.
+func flightJSON(line string) []byte {
+	f := strings.Split(line, ",")
+	return fmt.Appendf(nil, `{"scheduled_hour_utc":%q,"minute":%s,"carrier":%q,"flight":%s,"tailnum":%q,"origin":%q,`+
+		`"dest":%q,"dep_delay_min":%s,"arr_delay_min":%s}`,
+		f[0], f[1], f[2], f[3], f[4], f[5], f[6], cmp.Or(f[7], "null"), cmp.Or(f[8], "null"))
+}
+
+// flightBatches returns the demo's records as JSON.
 func flightBatches() (batches [][]byte, _ error) {
 	b, n := record.NewBuilder(), 0
 	for e, err := range flights.All() {
 		if err != nil {
 			return nil, err
 		}
-		f := strings.Split(e.Line, ",")
-		b.Add(e.Time.UnixMilli(), []byte(e.Key), fmt.Appendf(nil, `{"scheduled_hour_utc":%q,"minute":%s,"carrier":%q,`+
-			`"flight":%s,"tailnum":%q,"origin":%q,"dest":%q,"dep_delay_min":%s,"arr_delay_min":%s}`,
-			f[0], f[1], f[2], f[3], f[4], f[5], f[6], cmp.Or(f[7], "null"), cmp.Or(f[8], "null")))
+		b.Add(e.Time.UnixMilli(), []byte(e.Key), flightJSON(e.Line))
 		if n++; n%50 == 0 || n == flights.Count {
 			batches, b = append(batches, b.Build()), record.NewBuilder()
 		}

@@ -28,6 +28,7 @@ func operations() (all []measure) {
 
 		// Compression.
 		compressionOperation(),
+		bucketCodecsOperation(),
 
 		// Compaction.
 		amplificationOperation(),
