@@ -79,7 +79,7 @@ func TestChecksAsJSON(t *testing.T) {
 	t.Parallel()
 	var checked bucket.CheckedBucket
 	err := testcli.PrintsJSON(t, &checked, "bucket", "check", "--url", "file://"+t.TempDir())
-	if err != nil || len(checked.Steps) != 4 || !checked.Steps[3].OK {
+	if err != nil || len(checked.Steps) != 5 || !checked.Steps[3].OK {
 		t.Errorf("bucket check: %+v: %v", checked, err)
 	}
 

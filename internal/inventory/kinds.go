@@ -172,7 +172,7 @@ var Kinds = []Kind{{
 		Verify: none("each read checks a checksum")},
 }, {
 	Name: Probes,
-	Keys: []string{"varve-check-({id}|liveness|liveness-response)", "varve-check-{id}/{path}"},
+	Keys: []string{"varve-check-({id}|liveness|liveness-response)", "varve-check-{id}-{n}", "varve-check-{id}/{path}"},
 	Roles: Roles{Backup: temporary, Restore: temporary, Erase: noRecords, Verify: temporary,
 		Collect: none("the command that probes deletes it")},
 }, {
