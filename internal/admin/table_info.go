@@ -138,7 +138,7 @@ func (v *tablesView) summary(topic string, s tableStatus) TableSummary {
 		summary.Cause += "; " + others[0].Job + " fails"
 	}
 	if slices.ContainsFunc(s.Errors, isPublishError) {
-		summary.Cause = strings.TrimPrefix(summary.Cause+"; Glue is out of date", "; ")
+		summary.Cause = strings.TrimPrefix(summary.Cause+"; not published to Glue", "; ")
 	}
 	return summary
 }

@@ -185,7 +185,8 @@ func (c *Client) call(ctx context.Context, operation string, r request, result a
 
 	response, err := c.send(ctx, operation, r)
 	if err != nil {
-		return fmt.Errorf("glue:%s at %s: %w", operation, c.address.Endpoint, urls.Cause(err))
+		return fmt.Errorf("glue:%s at %s: %w (check that Glue is up, and the region, endpoint and profile of %s)",
+			operation, c.address.Endpoint, urls.Cause(err), config.TableGlue)
 	}
 	defer func() { _ = response.Body.Close() }()
 

@@ -41,7 +41,7 @@ func ParseURL(glueURL, bucketURL string) (Address, error) {
 	}
 	for name := range given {
 		if name != "region" && name != "endpoint" && name != "profile" {
-			return Address{}, errSyntax
+			return Address{}, fmt.Errorf("%w; it has the parameter %q", errSyntax, name)
 		}
 	}
 

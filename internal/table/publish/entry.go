@@ -20,6 +20,7 @@ const (
 
 	clusterParameter   = "varve.cluster.id"
 	topicParameter     = "varve.topic.id"
+	topicNameParameter = "varve.topic.name" // only for people
 	namespaceParameter = "varve.namespace"
 	// sentParameter differs from metadataParameter once somebody else has committed.
 	sentParameter = "varve.metadata.location"
@@ -68,6 +69,7 @@ func entryOf(t *table.Table, cluster uuid.UUID, location iceberg.Location, old *
 	entry.Parameters[sentParameter] = location.Path(t.ServedKey())
 	entry.Parameters[clusterParameter] = cluster.String()
 	entry.Parameters[topicParameter] = t.Topic.String()
+	entry.Parameters[topicNameParameter] = t.TopicName
 	entry.Parameters[namespaceParameter] = t.Namespace()
 
 	comments := map[string]string{}

@@ -275,8 +275,8 @@ func (p *Publisher) checkName(ctx context.Context, t *table.Table, entry *glue.T
 		return err
 	}
 	// The other topic's name may be none that the reader of this message may see.
-	return fmt.Errorf("another topic's table has the name %s in Glue, which knows neither case nor '.' and '-': "+
-		"disable one of the two tables, or query this one through Varve's catalog", entry.Name)
+	return fmt.Errorf("another topic's table has the name %s in Glue, and its parameter %s says which: "+
+		"disable one of the two tables, or query this one through Varve's catalog", entry.Name, topicNameParameter)
 }
 
 // holder returns the current table in a slot if it is to have the entry of this name, and otherwise nil.

@@ -35,7 +35,7 @@ func TestTablesDoNotWaitForGlue(t *testing.T) {
 	if err == nil || c.broker.Metric(t, "varve_table_publish_failing") != 1 {
 		t.Fatal("the failure is not counted:", err)
 	}
-	says("table list", "Glue is out of date")
+	says("table list", "not published to Glue")
 	says("table describe --wait "+tableTopic, "InternalServiceException")
 
 	glue.Before(nil)
