@@ -65,9 +65,11 @@ func TestTierCost(t *testing.T) {
 	mib, orders := float64(bytes)/(1<<20), rows["orders"]
 	if *orders.Bytes != bytes || *rows["copy"].Bytes != 0 || *orders.StoragePrice != mib ||
 		math.Round(*orders.RequestPrice) != 100 || math.Abs(*orders.PriceInAYear-100-361*mib) > 0.5 ||
-		rows["(backups)"].Bytes == nil || len(report.Savings) != 3 {
+		rows["(backups)"].Bytes == nil || len(report.Savings) != 2 {
 		t.Errorf("with %d bytes in the bucket:\n%s", bytes, mustSay(t, "", r.as("admin", "tier cost")...))
 	}
+	// At its list price, so many PUTs would cost more than the cold class saves.
+	mustSay(t, "varve.tier.storage.class=GLACIER_IR", r.as("admin", "tier cost --price GLACIER_IR.put=0.005")...)
 	if report, _ = r.cost("admin", "orders --set varve.tier.compression=zstd"); *report.Savings[0].Now != 0 ||
 		*report.Savings[0].InAYear < 300*mib {
 		t.Errorf("compression saves %v", *report.Savings[0].InAYear)
