@@ -93,3 +93,14 @@ func (a *adoption) replaceByMissing(ctx context.Context, old metadata.RemoteSegm
 	d.Missing = append(d.Missing, idsOf(edit.Add)...)
 	return a.manifest.Forget(ctx, idsOf(edit.Add))
 }
+
+// erasingTopics returns Differences.Erasing.
+func erasingTopics(uploads []*tiering.Bundle) map[metadata.TopicID]bool {
+	topics := map[metadata.TopicID]bool{}
+	for _, b := range uploads {
+		if b.Lineage != nil && b.Lineage.Cause == metadata.CauseErase {
+			topics[b.Segment.TopicPartition.TopicID] = true
+		}
+	}
+	return topics
+}

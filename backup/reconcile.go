@@ -56,6 +56,8 @@ type Differences struct {
 	Names map[metadata.TopicID][]string
 	// FormerNames has the latest Bundle.FormerName of each topic that has uploaded while deleted.
 	FormerNames map[metadata.TopicID]string
+	// Erasing are the topics in which an erasure has rewritten segments after the checkpoint.
+	Erasing map[metadata.TopicID]bool
 }
 
 // An indexObserver is a Manifest that is told of the live segments whose records are in the bucket without an index.
@@ -116,6 +118,7 @@ func (s *Survey) Reconcile(ctx context.Context, m Manifest) (d Differences, err 
 
 	uploads := without(described, func(b *tiering.Bundle) bool { return a.causes[b.Segment.ID] == Abandoned })
 	a.setNames(uploads, &d)
+	d.Erasing = erasingTopics(uploads)
 	a.skipImports(uploads)
 	if err := a.lowerLogStarts(ctx, uploads); err != nil {
 		return d, err

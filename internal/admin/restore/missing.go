@@ -115,8 +115,20 @@ func (report *Report) Err() error {
 	if n := len(report.Holes) - 1; n > 0 {
 		what += fmt.Sprintf(", and %d more ranges", n)
 	}
-	return fmt.Errorf("the restore is complete, but the bucket lacks %s: bring the objects back, or start the brokers "+
-		"and give the records up with `varve tier accept-loss %s`", what, h.Topic)
+	remedy := "bring the objects back"
+	if len(report.Tails.lost) > 0 { // no broker looks for these
+		remedy += " and restore again into an empty database"
+	}
+	return fmt.Errorf("the restore is complete, but the bucket lacks %s: %s, or start the brokers and give the records "+
+		"up with `varve tier accept-loss %s`%s", what, remedy, h.Topic, sayOtherTopics(report.Holes))
+}
+
+// sayOtherTopics ends advice that names only the topic of the first hole.
+func sayOtherTopics(holes []Hole) string {
+	if holes[0].Topic == holes[len(holes)-1].Topic {
+		return ""
+	}
+	return ", and likewise for the other topics"
 }
 
 // splitByHoles returns for people which of the offsets [from, to) the bucket has, and which it lacks.

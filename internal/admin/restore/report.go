@@ -46,6 +46,9 @@ type Report struct {
 
 	Tails tailReport `json:"tails"`
 
+	// Erasing are the topics whose erasure is newer than the backup, and may be incomplete.
+	Erasing []string `json:"erasures_to_repeat,omitempty"`
+
 	LostSchemas []string `json:"lost_schema_objects,omitempty"`
 
 	Incomplete []incompleteID `json:"incomplete_transactions,omitempty"`
@@ -125,6 +128,15 @@ func (report *Report) addDifferences(d backup.Differences) {
 	for _, topic := range d.Topics {
 		report.say("topic %q has partitions that were made after that. If all of it was, it keeps its records for "+
 			"ever until a broker remembers its settings or you set them; and it may have been deleted since", topic)
+	}
+	for id := range d.Erasing {
+		if len(d.Names[id]) > 0 && !metadata.IsHidden(d.Names[id][0]) {
+			report.Erasing = append(report.Erasing, d.Names[id][0])
+		}
+	}
+	slices.Sort(report.Erasing)
+	for _, topic := range report.Erasing {
+		report.say("an erasure has rewritten segments of %q after that. Some of its keys may be back: repeat it", topic)
 	}
 	for _, t := range d.Trimmed {
 		report.say("%s-%d begins at offset %d: offsets %s were removed after that, and the bucket lacks some or all",

@@ -262,7 +262,7 @@ func TestARestoreFromABucketThatListsLate(t *testing.T) {
 // reportOf runs a restore without the disks into c, and returns what it tells programs.
 func reportOf(t *testing.T, c *testfault.Cluster) (report restore.Report) {
 	t.Helper()
-	out, err := (restoreWithoutDisks + " --format json").output(t, c)
+	out, err := (restoreWithoutDisks + " --allow-loss --format json").output(t, c)
 	check(t, json.Unmarshal([]byte(out), &report))
 	if (err != nil) != (len(report.Holes) > 0) {
 		t.Fatalf("%v, and the bucket lacks %v", err, report.Holes)

@@ -75,3 +75,24 @@ func TestARestoreDoesNotWaitForAnObjectThatWasOnItsWay(t *testing.T) {
 		t.Errorf("%v\n%s", err, said)
 	}
 }
+
+// After a restart, the broker would have shipped the records again if their object had only been on its way.
+func TestARestoreWaitsForAnObjectOfAnEarlierRun(t *testing.T) {
+	testenv.CI(t)
+	t.Parallel()
+	c := startTiered(t, fastBackups, fastTails)
+	c.create()
+	var paths []string
+	for i := range 5 {
+		if i == 3 {
+			c.brokers[0].Stop(t)
+			c.start(0)
+		}
+		c.produce(c.client, fmt.Sprint(i))
+		paths = append(paths, c.awaitTail(int64(i+1)))
+	}
+	c.lose()
+
+	check(t, os.Remove(paths[1]))
+	c.wantRefusal(testpg.URL(t), nil, "the restore is not complete", strings.TrimPrefix(paths[1], c.bucket+"/"))
+}

@@ -107,3 +107,16 @@ func TestATailDoesNotFillWhatAnErasureHasWritten(t *testing.T) {
 		})
 	}
 }
+
+func TestARestoreNamesAnErasureThatItsBackupLacks(t *testing.T) {
+	testenv.CI(t)
+	t.Parallel()
+	c := startTiered(t, fastTails, fastBackups)
+	c.create(fastUploads)
+	c.produce(c.client, "a", forgotten)
+	awaitTiered(t, c.client, 2)
+	moment := backedUpMoment(t, c.brokers[0])
+	c.expect(true, "erase flights --key "+forgotten)
+	c.lose()
+	c.restoreSaying(moment, true, `an erasure has rewritten segments of "flights" after that`)
+}

@@ -62,7 +62,7 @@ func TestAnOldCopyOfPostgresIsJoined(t *testing.T) {
 
 	joined := func(url, want string, offset int) {
 		t.Helper()
-		said, err := c.tryRestore(url, "--join", "--disks-lost")
+		said, err := c.tryRestore(url, "--join", "--disks-lost", "--allow-loss")
 		if cli.ExitCode(err) != exitMissing || !regexp.MustCompile(want).MatchString(said) {
 			t.Fatalf("%v\n%s\nwant %s", err, said, want)
 		}

@@ -144,8 +144,10 @@ func TestALossMustNotRevealAbortedRecords(t *testing.T) {
 	mustProduce(t, producer, large(1))
 	c.endAt(producer, kgo.TryAbort, 2)
 	c.fill(large, 3, 5)
-	c.awaitBucket(4)
+	c.set("flights", fastUploads)
+	c.awaitBucket(5)
 
+	c.loseWithoutTails()
 	c.takeAway(1, "")
 	c.restoreWithLoss()
 	var said string
@@ -171,9 +173,10 @@ func TestAGapRevealsNoAbortedRecords(t *testing.T) {
 	mustProduce(t, producer, large(1))
 	c.endAt(producer, kgo.TryAbort, 2)
 	c.fill(large, 3, 5)
-	awaitTiered(t, c.client, 4)
-	c.awaitTail(5)
+	c.set("flights", fastUploads)
+	awaitTiered(t, c.client, 5)
 
+	c.loseWithoutTails()
 	c.takeAway(1, "")
 	c.restoreWithLoss("--until", until)
 	c.wantValues("flights", "3 4")
@@ -231,6 +234,7 @@ func TestTheLogStartWaitsForASegmentThatNoBackupKnows(t *testing.T) {
 	until := backedUpMoment(t, c.brokers[0]).Format(time.RFC3339Nano)
 	c.fill(large, 0, 2)
 	awaitTiered(t, c.client, 2)
+	c.loseWithoutTails()
 	putBack := c.takeAway(0, "")
 
 	c.restoreWithLoss("--until", until)

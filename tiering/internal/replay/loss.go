@@ -41,6 +41,14 @@ func (x *Index) findLoss(p *partition) {
 	}
 	holes, mayBeOnTheirWay := x.holesBefore(next.object.Key, p.lastObject())
 
+	// Another stream comes after a restart or an election, and ships again what was on its way.
+	isOfLaterStream := func(s *slice) bool {
+		return s.leader == p.log.leaders[0] && s.base >= next.end && s.object.Stream != next.object.Stream
+	}
+	if slices.ContainsFunc(p.log.slices, isOfLaterStream) {
+		mayBeOnTheirWay = false
+	}
+
 	// Compacted records are never shipped, so the tail of a copy waits for the next one.
 	if !mayBeOnTheirWay && !p.isCopy() {
 		p.IsLost = true
