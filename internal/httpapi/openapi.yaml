@@ -944,7 +944,7 @@ components:
           type: array
           items:
             type: object
-            required: [topic, settings, now, in_a_year, in_a_year_rewritten]
+            required: [topic, settings, now, in_a_year, in_a_year_rewritten, full_read]
             properties:
               topic: {type: string}
               settings: {type: string}

@@ -15,6 +15,7 @@ import (
 
 	"varve/internal/base/jobs"
 	"varve/internal/test/aged"
+	"varve/internal/test/testcloud"
 	"varve/internal/test/testcluster"
 	"varve/internal/test/testpg"
 	"varve/internal/test/testwait"
@@ -48,7 +49,8 @@ func newSurvey(t *testing.T, scale int) *survey {
 	s.orders = &aged.Topic{Name: "orders", Segments: segments, Batches: 3, Span: 8 * time.Hour,
 		Files: brokers * segments / fileSegments, Writers: brokers}
 	s.cluster = start(t, testcluster.Options(testcluster.Postgres(pg), testcluster.Registry(),
-		testcluster.Set("varve.backup.drill.interval.ms", "1")),
+		testcluster.Set("varve.backup.drill.interval.ms", "1"),
+		testcluster.Set("varve.table.glue.url", testcloud.StartGlue(t).URL)),
 		s.orders, &aged.Topic{Name: "deleted", Segments: 100 * scale, Batches: 3})
 	s.varve("topic fork deleted fork --at %s --config", time.Now().Add(-9*time.Hour).UTC().Format(time.RFC3339))
 	s.varve("topic delete deleted")

@@ -7,11 +7,12 @@ var bucketInternals = []string{"internal/bucket", "internal/inventory/gc"}
 
 // deleters may delete from a bucket without the collector, because their objects are no cluster's data.
 var deleters = set(
-	"internal/cli/doctor/bucket.go",     // its own probes
-	"internal/admin/liveness/probe.go",  // its own probes, in a bucket that another cluster may own
-	"internal/admin/tiermove/copy.go",   // copies whose originals are gone
-	"internal/admin/tiermove/stores.go", // the brokers' probe
-	"internal/admin/restore/clone.go",   // what an interrupted clone has left in a place without a cluster
+	"internal/cli/doctor/bucket.go",       // its own probes
+	"internal/admin/liveness/probe.go",    // its own probes, in a bucket that another cluster may own
+	"internal/admin/tiermove/copy.go",     // copies whose originals are gone
+	"internal/admin/tiermove/stores.go",   // the brokers' probe
+	"internal/admin/restore/clone.go",     // what an interrupted clone has left in a place without a cluster
+	"internal/table/publish/unpublish.go", // entries in Glue, which are only pointers
 )
 
 // deleteArguments tells a bucket's methods from their namesakes, by the number of arguments.
