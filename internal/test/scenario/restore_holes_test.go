@@ -1,13 +1,18 @@
 package scenario
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
+	"varve/internal/test/testcluster"
+	"varve/internal/test/testcluster/inprocess"
 	"varve/internal/test/testenv"
 	"varve/internal/test/testpg"
+	"varve/tiering"
 )
 
 // loseThreeSegments loses a cluster whose records are in segments and in tail objects. The newest backup knows the
@@ -119,4 +124,43 @@ func TestARestoreNamesAnErasureThatItsBackupLacks(t *testing.T) {
 	c.expect(true, "erase flights --key "+forgotten)
 	c.lose()
 	c.restoreSaying(moment, true, `an erasure has rewritten segments of "flights" after that`)
+}
+
+func TestTheInputsOfAMergeTakeThePlaceOfItsResult(t *testing.T) {
+	testenv.CI(t)
+	t.Parallel()
+	built := testcluster.New(t, inprocess.Run(), testcluster.ManualJobs(),
+		testcluster.Settings(keepRecords, "varve.upload.max.age.ms=1", "remote.log.manager.task.interval.ms=1"))
+	m := newManualCluster(t, built)
+	mustSay(t, "flights", "topic", "create", "flights", "--brokers", built.Address(1))
+	const segments = 9 // enough for a merge, wherever midnight falls
+	for i := range segments {
+		m.produce("flights", "key", fmt.Sprint(i))
+		m.await(fmt.Sprintf(`SELECT count(*) > 0 FROM remote_segment WHERE state = 1 AND end_offset > %d`, i),
+			func() { m.work("upload") })
+	}
+
+	built.StopAll(t) // a leader remembers the age of its segments
+	m.sql.Exec(t, `UPDATE remote_segment SET changed_at = changed_at - interval '2 days'`)
+	built.StartAll(t)
+	m.await(`SELECT count(*) > 0 FROM remote_segment WHERE reason LIKE 'merged%'`, func() { m.work("upload", "merge") })
+	eventually(t, func() error { return built.Broker(1).Jobs.RunOnce("backup") })
+	built.StopAll(t)
+
+	c := newTiered(t, testpg.URL(t), keepRecords)
+	c.bucket = built.BucketDir()
+	check(t, os.RemoveAll(filepath.Join(c.bucket, "tail")))
+	for _, path := range c.objects("") {
+		s, _, _ := tiering.ParseKey(strings.TrimPrefix(path, c.bucket+"/"))
+		if s.EndOffset-s.BaseOffset > 1 {
+			check(t, os.Remove(path))
+		}
+	}
+
+	mustSay(t, "0 1 2 3 4 5 6 7 8", words("topic consume flights -o :end -f", "%v ", "--bucket", "file://"+c.bucket)...)
+	if said, err := c.tryRestore(c.url, "--disks-lost"); err != nil {
+		t.Fatalf("%v\n%s", err, said)
+	}
+	c.addBroker()
+	c.wantOffsets("flights", func(i int) string { return fmt.Sprint(i) }, offsetsIn(0, segments))
 }
