@@ -119,8 +119,8 @@ func (report *Report) Err() error {
 	if len(report.Tails.lost) > 0 { // no broker looks for these
 		remedy += " and restore again into an empty database"
 	}
-	return fmt.Errorf("the restore is complete, but the bucket lacks %s: %s, or start the brokers and give the records "+
-		"up with `varve tier accept-loss %s`%s", what, remedy, h.Topic, sayOtherTopics(report.Holes))
+	return fmt.Errorf("the restore is complete, but the bucket lacks %s: %s, or start the brokers and give the "+
+		"records up with `varve tier accept-loss %s`%s", what, remedy, h.Topic, sayOtherTopics(report.Holes))
 }
 
 // sayOtherTopics ends advice that names only the topic of the first hole.
