@@ -103,7 +103,7 @@ func measureBucketCodecs(o options, dir string, report func(figures)) (err error
 	}
 	defer func() { err = errors.Join(err, b.stop()) }()
 
-	// The bytes are the same in every run.
+	// One run is enough: only where segments end, and their level of compression, vary.
 	r, f := &codecRun{run: run{broker: b}, bucket: bucket}, figures{}
 	for _, d := range dataSets {
 		if err := r.measure(d, f); err != nil {

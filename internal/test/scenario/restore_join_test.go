@@ -58,7 +58,7 @@ func TestAnOldCopyOfPostgresIsJoined(t *testing.T) {
 	check(t, err)
 	_, err = c.tryRestore(first, "--join", "--bucket", other)
 	wantError(t, err, "and the bucket is not")
-	c.lose()
+	c.loseWithoutTails()
 
 	joined := func(url, want string, offset int) {
 		t.Helper()
@@ -78,7 +78,8 @@ func TestAnOldCopyOfPostgresIsJoined(t *testing.T) {
 		`  group "billing" had not read(?s:.*)flights +0 +0 to 1, 3 to 3 +2 to 2 unless .*records from offset 4 on`, 1)
 
 	check(t, os.RemoveAll(filepath.Join(bucket, "backup")))
-	joined(second, `the database keeps it.*\n3 segments were uploaded after that(?s:.*)offsets 2 to 2 are not`, 0)
+	joined(second, `the database keeps it.*\nflights-0: offsets 2 to 2 are lost.*\n3 segments were uploaded after that`+
+		`(?s:.*)offsets 2 to 2 are not`, 0)
 
 	c.startAnew(second)
 	c.wantOffsets("flights", large, []int{0}, kgo.ConsumerGroup("billing"))
