@@ -364,6 +364,11 @@ var generalMistakes = []testedMistake{
 		[]edit{{"tiering/internal/replay/transactions.go",
 			`t != nil && mirrorstate.`,
 			`false && mirrorstate.`}}}},
+	{"internal/mirror", "TestACursorIsKeptForItsSuccessorWhileThePartitionIsNotReady", mistake{
+		"a mirror drops its cursor while a leader epoch begins",
+		[]edit{{"internal/mirror/copier.go",
+			`c.latest = c.latestCursors()`,
+			`c.latest = cursors`}}}},
 	{"internal/test/historymodel", "TestMirror", mistake{
 		"a mirror deletes what its source deletes",
 		[]edit{{"internal/mirror/copier.go",
@@ -463,6 +468,18 @@ var generalMistakes = []testedMistake{
 		[]edit{{"internal/store/txn/lost.go",
 			`SET epoch = epoch + 1 WHERE`,
 			`SET epoch = epoch WHERE`}}}},
+
+	// Restores from a replica of the bucket.
+	{"internal/admin/restore", "TestACommitWithoutARecordIsReported", mistake{
+		"a restore overlooks a commit whose commit record is missing",
+		[]edit{{"internal/admin/restore/unrecorded.go",
+			`hasMarker := state.CoordinatorEpoch >= 0`,
+			`hasMarker := false`}}}},
+	{"internal/admin/restore", "TestMissingSegmentsAtTheEndAreFilledOneByOne", mistake{
+		"a restore fills all missing segments at a log's end or none",
+		[]edit{{"internal/admin/restore/holes.go",
+			`append(holes, f.holesBehind(at)...), nil`,
+			`holes, nil`}}}},
 
 	// Moves of the bucket.
 	{"internal/test/scenario", "TestOnlyACompleteCopyOfTheBucketIsAccepted", mistake{
