@@ -47,13 +47,15 @@ func (d *database) addRole(t *testing.T, name string) string {
 	return u.String()
 }
 
-// create replaces the database by an empty one, has its owner fill it with a command, and grants
-// the brokers their permissions. It returns what the command has printed.
-func (d *database) create(t *testing.T, program string, command ...string) string {
+// recreate replaces the database by an empty one.
+func (d *database) recreate(t *testing.T) {
 	t.Helper()
 	testpg.Exec(t, d.server.URL(), "DROP DATABASE IF EXISTS deployed WITH (FORCE)")
 	testpg.Exec(t, d.server.URL(), "CREATE DATABASE deployed OWNER deployer")
-	out := mustRun(t, program, append(command, "--url", d.owner)...)
+}
+
+// grant gives the brokers their permissions on the tables that the owner has created.
+func (d *database) grant(t *testing.T) {
+	t.Helper()
 	testpg.Exec(t, d.owner, d.grants)
-	return out
 }

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"varve/internal/config/feature"
+	"varve/internal/replication/commits"
 	"varve/internal/test/testcluster"
 	"varve/internal/test/testpg"
 	"varve/tiering/buckettest"
@@ -50,7 +51,9 @@ func deploy(t *testing.T, r release, more ...testcluster.ClusterOption) *deploym
 	t.Helper()
 	d := &deployment{cluster: &cluster{t: t}, release: r, db: newDatabase(t, r), program: r.program(t),
 		level: r.level, topics: map[string]*topic{}}
-	d.db.create(t, d.program, "migrate", "up")
+	d.db.recreate(t)
+	mustRun(t, d.program, "migrate", "up", "--url", d.db.owner)
+	d.db.grant(t)
 	d.sql = testpg.Connect(t, d.db.owner)
 	options := []testcluster.ClusterOption{testcluster.Program(d.program),
 		testcluster.Postgres(d.db.server), testcluster.Set("varve.metadata.url", d.db.brokers),
@@ -169,21 +172,24 @@ func (d *deployment) backups() []string {
 }
 
 // restoreFrom loses the disks, the database, the tail objects and all other backups, and restores with the
-// new build.
-func (d *deployment) restoreFrom(backups []string) {
+// new build. The restore has to report the partitions unknown, which are sorted: they have commits of transactional ids
+// that are newer than the backups.
+func (d *deployment) restoreFrom(backups []string, unknown ...string) {
 	d.t.Helper()
 	d.KillAll(d.t)
 	d.must(os.RemoveAll(filepath.Join(d.Dir, "bucket", "tail")))
+	d.must(os.RemoveAll(filepath.Join(d.Dir, "bucket", commits.UnshippedKey))) // each backup replaces it
 	for _, path := range d.backups() {
 		if !slices.Contains(backups, path) {
 			d.must(os.Remove(path))
 		}
 	}
-	d.restore()
+	d.restore(unknown...)
 }
 
-// restore loses the disks and the database of stopped brokers, and restores with the new build.
-func (d *deployment) restore() {
+// restore loses the disks and the database of stopped brokers, and restores with the new build. It has to end with
+// status 0, or to report that the transactions in the partitions unknown may be split.
+func (d *deployment) restore(unknown ...string) {
 	d.t.Helper()
 	d.program = testcluster.Binary(d.t)
 	for i, b := range d.Brokers() {
@@ -194,8 +200,21 @@ func (d *deployment) restore() {
 		t.loseDisks()
 	}
 
-	d.t.Log(d.db.create(d.t, d.program, "restore", "--disks-lost", "--wait", "0",
-		"--bucket", "file://"+filepath.Join(d.Dir, "bucket")))
+	wantCode, wantError := 0, ""
+	if len(unknown) > 0 {
+		wantCode = 3
+		wantError = "committed transactions in " + strings.Join(unknown, ", ") + " may lack records in other partitions"
+	}
+
+	d.db.recreate(d.t)
+	code, out, said := run(d.t, d.program, "restore", "--disks-lost", "--wait", "0",
+		"--bucket", "file://"+filepath.Join(d.Dir, "bucket"), "--url", d.db.owner)
+	d.t.Log(out)
+	if code != wantCode || !strings.Contains(said, wantError) {
+		d.t.Fatalf("the restore has ended with %d and %q, want %d and %q", code, said, wantCode, wantError)
+	}
+	d.db.grant(d.t)
+
 	d.sql = testpg.Connect(d.t, d.db.owner)
 	d.StartAll(d.t)
 	d.awaitHealth(d.program)

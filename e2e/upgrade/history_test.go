@@ -77,7 +77,12 @@ func TestHistoryFromTheBucket(t *testing.T) {
 		d.erase("young", erased...)
 		d.receipts = receipts // the backup has no later ones
 
-		d.restoreFrom(backups)
+		// Without commit records, nothing says where else a transactional id that the backup lacks has written.
+		unknown := []string{"young-0"}
+		if r.level < feature.Transactions {
+			unknown = []string{"compacted-0", "tiered-0", "young-0"}
+		}
+		d.restoreFrom(backups, unknown...)
 		d.useHistory("early")
 		d.varve("restore", "accept")
 		d.erase("late", "tiered") // ends only when the sweeper has run
