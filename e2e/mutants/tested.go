@@ -475,6 +475,11 @@ var generalMistakes = []testedMistake{
 		[]edit{{"internal/admin/restore/unrecorded.go",
 			`hasMarker := state.CoordinatorEpoch >= 0`,
 			`hasMarker := false`}}}},
+	{"internal/admin/restore", "TestALogThatLacksOnlyAbortsIsComplete", mistake{
+		"a restore overlooks a commit before an abort",
+		[]edit{{"internal/admin/restore/aborts.go",
+			`hasCommit && committed > since.UnixMilli()`,
+			`hasCommit && committed >= last.UnixMilli()`}}}},
 	{"internal/admin/restore", "TestMissingSegmentsAtTheEndAreFilledOneByOne", mistake{
 		"a restore fills all missing segments at a log's end or none",
 		[]edit{{"internal/admin/restore/holes.go",

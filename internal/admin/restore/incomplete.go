@@ -80,8 +80,9 @@ func (e logEnd) stateOf(producer int64) commitlog.ProducerInfo {
 }
 
 // behind returns the participants of row that may lack records of a transaction which has ended, and
-// when the last such transaction is known to have ended.
-func behind(row metadata.Transaction, logs map[metadata.TopicPartition]logEnd) ([]metadata.TopicPartition, time.Time) {
+// when the last such transaction is known to have ended. The last markers of the partitions aborted prove no commit.
+func behind(row metadata.Transaction, logs map[metadata.TopicPartition]logEnd,
+	aborted []metadata.TopicPartition) ([]metadata.TopicPartition, time.Time) {
 	id := row.Producer.ID
 	var last, needed time.Time
 	if row.Outcome == metadata.Committed {
@@ -95,7 +96,7 @@ func behind(row metadata.Transaction, logs map[metadata.TopicPartition]logEnd) (
 		at, isMarker := logs[tp].wholeUntil(id)
 		state := logs[tp].stateOf(id)
 		switch {
-		case !isMarker:
+		case !isMarker || slices.Contains(aborted, tp):
 		case state.LastSequence < 0 && at.After(newEpochAt):
 			newEpochAt, newEpoch = at, state.Epoch
 		case state.LastSequence >= 0 && at.Add(-markerSpread).After(needed):
@@ -115,16 +116,23 @@ func behind(row metadata.Transaction, logs map[metadata.TopicPartition]logEnd) (
 
 // addIncomplete names the transactional ids of rows whose committed transactions may lack records.
 // names are those of all topics.
-func (report *Report) addIncomplete(rows []metadata.Transaction, logs map[metadata.TopicPartition]logEnd,
-	names map[metadata.TopicID]string) {
+func (report *Report) addIncomplete(ctx context.Context, f *abortFinder, rows []metadata.Transaction,
+	names map[metadata.TopicID]string) error {
 	for _, row := range rows {
-		partitions, until := behind(row, logs)
-		id := incompleteID{ID: row.ID, Until: until.UTC(), Partitions: partitionNames(partitions, names)}
-		if len(id.Partitions) == 0 || report.described[row.Producer.ID] {
+		if report.described[row.Producer.ID] {
 			continue
 		}
-		report.sayIncomplete(id)
+		partitions, until, err := f.lagging(ctx, row)
+		if err != nil {
+			return err
+		}
+
+		id := incompleteID{ID: row.ID, Until: until.UTC(), Partitions: partitionNames(partitions, names)}
+		if len(id.Partitions) > 0 {
+			report.sayIncomplete(id)
+		}
 	}
+	return nil
 }
 
 // partitionNames returns the sorted names of those partitions whose topics exist.

@@ -54,7 +54,7 @@ func TestBehind(t *testing.T) {
 	} {
 		row := metadata.Transaction{Producer: metadata.Producer{ID: 7}, Outcome: metadata.Committed,
 			ChangedAt: time.UnixMilli(commit + 1000), Participants: []metadata.TopicPartition{a, b}}
-		got, _ := behind(row, map[metadata.TopicPartition]logEnd{a: test.a, b: test.b})
+		got, _ := behind(row, map[metadata.TopicPartition]logEnd{a: test.a, b: test.b}, nil)
 		if !slices.Equal(got, test.want) {
 			t.Errorf("%s: %v, want %v", name, got, test.want)
 		}

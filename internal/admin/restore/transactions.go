@@ -98,7 +98,17 @@ func (r *run) reportSplits(ctx context.Context, rows []metadata.Transaction, las
 	if err != nil {
 		return err
 	}
-	r.report.addIncomplete(rows, finder.logs, names)
+
+	aborts := &abortFinder{
+		newerThan:  r.store.SegmentsNewerThan,
+		eachMarker: r.shipped.index.EachMarker,
+		logs:       finder.logs,
+		read:       map[uuid.UUID]lastMarkers{},
+	}
+	err = r.report.addIncomplete(ctx, aborts, rows, names)
+	if err != nil {
+		return err
+	}
 
 	// What a restore has made of tail objects came with its commit records.
 	isLate := map[uuid.UUID]bool{}

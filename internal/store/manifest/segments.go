@@ -146,6 +146,24 @@ func (s *Store) LiveSegments(ctx context.Context, tp metadata.TopicPartition, fr
 	return out, err
 }
 
+// SegmentsNewerThan lists live rows of tp with MaxTimestamp > after, in ms, by base offset, at most limit. It may scan
+// all rows of the partition.
+func (s *Store) SegmentsNewerThan(ctx context.Context, tp metadata.TopicPartition, after int64,
+	limit int) ([]metadata.RemoteSegment, error) {
+	var out []metadata.RemoteSegment
+	err := s.db.Query(ctx, db.SegmentOp("list live segments"), func(ctx context.Context, q db.Querier) error {
+		rows, err := q.Query(ctx, `SELECT `+SegmentColumns+` FROM remote_segment
+			WHERE topic_id = $1 AND partition = $2 AND max_timestamp > $3 AND state = 1 ORDER BY end_offset LIMIT $4`,
+			tp.TopicID, tp.Partition, after, limit)
+		if err != nil {
+			return err
+		}
+		out, err = pgx.CollectRows(rows, ScanSegment)
+		return err
+	})
+	return out, err
+}
+
 // NamedSegments returns which of ids have a row that names objects in the bucket: an intent, a live
 // segment or a doomed one. The row of a segment that is gone names none.
 func (s *Store) NamedSegments(ctx context.Context, ids []uuid.UUID) (map[uuid.UUID]bool, error) {

@@ -73,6 +73,39 @@ func TestACommitReachesASegmentThatWasUploadedBefore(t *testing.T) {
 	c.wantValues("flights", "credit")
 }
 
+// One topic ends with an abort, and the other has uploaded nothing. No commit record says what came before.
+func TestAnAbortIsNoSplitTransaction(t *testing.T) {
+	testenv.CI(t)
+	t.Parallel()
+	const lacks = `committed transactions of "till" may lack records in credits-0`
+	for name, tc := range map[string]struct {
+		first     kgo.TransactionEndTry
+		says, has string
+	}{
+		"after an abort": {kgo.TryAbort, "start the brokers", ""},
+		"after a commit": {kgo.TryCommit, lacks, "debit"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			c := startKillable(t, without("varve.tail.interval.ms", "its subject"))
+			c.create(fastUploads)
+			c.createOn("credits", []int32{1})
+			producer := c.newClient(oneEpoch, kgo.TransactionalID("till"))
+			for _, end := range []kgo.TransactionEndTry{tc.first, kgo.TryAbort} {
+				check(t, producer.BeginTransaction())
+				c.write(producer, kgo.KeyStringRecord("k", "debit"), valueTo("credits", "credit"))
+				mustEnd(t, producer, end)
+			}
+			c.awaitCount(1, `SELECT count(*) FROM remote_segment WHERE state = 1 AND end_offset = 4`)
+			moment := backedUpMoment(t, c.brokers[0])
+
+			c.lose()
+			c.restoreSaying(moment, tc.first == kgo.TryAbort, tc.says)
+			c.wantValues("flights", tc.has)
+		})
+	}
+}
+
 // A committed transaction has records in a topic that uploaded nothing.
 func TestARestoreNamesIncompleteTransactions(t *testing.T) {
 	t.Parallel()

@@ -194,20 +194,32 @@ func (c *cutter) load(tp metadata.TopicPartition, since int64) *cutLog {
 
 // CommitTimes reads a segment, and returns the timestamps of its commit markers in ms, by producer. Of a segment that
 // is missing or damaged it returns those that it could read.
-func (x *Index) CommitTimes(ctx context.Context, row *metadata.RemoteSegment) (times map[int64][]int64, _ error) {
+func (x *Index) CommitTimes(ctx context.Context, row *metadata.RemoteSegment) (map[int64][]int64, error) {
+	times := map[int64][]int64{}
+	_, err := x.EachMarker(ctx, row, func(producer, at int64, isCommit bool) {
+		if isCommit {
+			times[producer] = append(times[producer], at)
+		}
+	})
+	return times, err
+}
+
+// EachMarker reads a segment, and calls f with each marker and its timestamp in ms. After a retry, f gets markers
+// again. isWhole is false if the segment is missing or damaged.
+func (x *Index) EachMarker(ctx context.Context, row *metadata.RemoteSegment,
+	f func(producer, at int64, isCommit bool)) (isWhole bool, _ error) {
 	err := retry(ctx, func() error {
-		times = map[int64][]int64{}
 		return segment.EachBatch(ctx, x.segments, row, func(b record.Batch) error {
-			if m, _ := markerOf(b); m.Commit {
-				times[b.ProducerID()] = append(times[b.ProducerID()], b.MaxTimestamp())
+			if m, isMarker := markerOf(b); isMarker {
+				f(b.ProducerID(), b.MaxTimestamp(), m.Commit)
 			}
 			return nil
 		})
 	})
 	if isLost(err) {
-		return times, nil
+		return false, nil
 	}
-	return times, err
+	return err == nil, err
 }
 
 func markerOf(b record.Batch) (m record.Marker, ok bool) {
