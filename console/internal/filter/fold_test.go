@@ -69,6 +69,7 @@ func TestASCIIFoldsInEachPlace(t *testing.T) {
 func FuzzIgnoringCaseFindsNoLess(f *testing.F) {
 	f.Add(`"city": "Zürich"`, order)
 	f.Add("\x84\\", "Ä\\")
+	f.Add("\x84\\", "Ä\x84")
 	f.Fuzz(func(t *testing.T, text, value string) {
 		if newSearch(text, true).in([]byte(value)) && !newSearch(text, false).in([]byte(value)) {
 			t.Errorf("%q is not found in %q", text, value)

@@ -7,6 +7,7 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
+	"unicode/utf8"
 
 	"varve/console/internal/display"
 )
@@ -25,7 +26,8 @@ type search struct {
 }
 
 func newSearch(text string, matchCase bool) search {
-	s := search{exact: []byte(text), matchCase: matchCase}
+	// Bytes that are no UTF-8 have no case. They may be a part of a letter, which folding would change.
+	s := search{exact: []byte(text), matchCase: matchCase || !utf8.ValidString(text)}
 	s.text = s.folded(s.exact)
 	text = string(s.text)
 
