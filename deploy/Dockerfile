@@ -3,7 +3,7 @@
 #
 # Only this first stage runs commands, and it runs on the builder's own processor. So --platform linux/arm64 needs no
 # emulator. The builder before BuildKit sets neither BUILDPLATFORM nor TARGETARCH, and builds for its own machine.
-FROM --platform=${BUILDPLATFORM:-linux} golang:1.26 AS build
+FROM --platform=${BUILDPLATFORM:-linux} golang:1.27 AS build
 WORKDIR /src
 COPY go.mod go.sum ./
 RUN go mod download

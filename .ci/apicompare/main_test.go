@@ -15,7 +15,7 @@ func module(t *testing.T, dir, internal, public string) *apidiff.Module {
 	t.Helper()
 	root := t.TempDir()
 	err := os.CopyFS(root, fstest.MapFS{
-		"go.mod":      {Data: []byte("module m\ngo 1.26\n")},
+		"go.mod":      {Data: []byte("module m\ngo 1.27\n")},
 		dir + "/q.go": {Data: []byte("package q\ntype U int\n" + internal)},
 		"p/p.go":      {Data: []byte("package p\nimport \"m/" + dir + "\"\ntype T = q.T\nvar V q.U\n" + public)},
 	})

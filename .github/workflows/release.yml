@@ -10,7 +10,7 @@ jobs:
       - uses: actions/checkout@v4
         with: {fetch-depth: 0, persist-credentials: false}
       - uses: actions/setup-go@v5
-        with: {go-version: '1.26', check-latest: true}
+        with: {go-version: '1.27', check-latest: true}
       - uses: docker/setup-buildx-action@v3
       - run: make packages
       - run: |

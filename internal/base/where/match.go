@@ -2,10 +2,9 @@ package where
 
 import (
 	"bytes"
+	"encoding/json/jsontext"
 	"strings"
 	"sync"
-
-	"github.com/go-json-experiment/json/jsontext"
 )
 
 // lenient accepts the texts that encoding/json does.

@@ -2,10 +2,9 @@ package where
 
 import (
 	"bytes"
+	"encoding/json/jsontext"
 	"strconv"
 	"unicode/utf8"
-
-	"github.com/go-json-experiment/json/jsontext"
 )
 
 // A scanner finds the members of JSON that is known to be valid, so it only has to find where values end.

@@ -3,10 +3,9 @@ package recordkey
 import (
 	"bytes"
 	"encoding/json"
+	"encoding/json/jsontext"
 	"slices"
 	"strconv"
-
-	"github.com/go-json-experiment/json/jsontext"
 )
 
 // A connectSchema is a schema as Kafka Connect's JsonConverter writes it.

@@ -6,10 +6,10 @@ package recordkey
 
 import (
 	"bytes"
+	"encoding/json/jsontext"
 	"errors"
 	"iter"
 
-	"github.com/go-json-experiment/json/jsontext"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"varve/internal/registry/schema"

@@ -2,14 +2,13 @@ package convert
 
 import (
 	"encoding/json"
+	"encoding/json/jsontext"
 	"fmt"
 	"math/big"
 	"slices"
 	"strings"
 	"testing"
 	"time"
-
-	"github.com/go-json-experiment/json/jsontext"
 
 	"varve/internal/registry/schema"
 	"varve/internal/table/columns"

@@ -3,10 +3,9 @@ package jsonrow
 import (
 	"bytes"
 	"encoding/json"
+	"encoding/json/jsontext"
 	"slices"
 	"strconv"
-
-	"github.com/go-json-experiment/json/jsontext"
 
 	"varve/internal/registry/jsonschema"
 	"varve/internal/table/columns"

@@ -4,10 +4,9 @@ package jsonrow
 
 import (
 	"bytes"
+	"encoding/json/jsontext"
 	"fmt"
 	"strings"
-
-	"github.com/go-json-experiment/json/jsontext"
 
 	"varve/internal/table/datafile"
 	"varve/internal/table/iceberg"

@@ -2,10 +2,9 @@ package jsonrow
 
 import (
 	"bytes"
+	"encoding/json/jsontext"
 	"slices"
 	"strconv"
-
-	"github.com/go-json-experiment/json/jsontext"
 
 	"varve/internal/table/columns"
 	"varve/internal/table/iceberg"
