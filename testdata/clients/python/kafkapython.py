@@ -1,12 +1,12 @@
-"""kafka-python, all Python. Not version 3.0.12: a poll of its consumer may never return after its only broker was killed."""
+"""kafka-python, all Python."""
 import sys
 from contextlib import closing
 
 import kafka
-from kafka import KafkaAdminClient, KafkaClient, KafkaConsumer, KafkaProducer, TopicPartition
+from kafka import KafkaAdminClient, KafkaConsumer, KafkaProducer, TopicPartition
 from kafka.admin import NewTopic
 from kafka.errors import KafkaError
-from kafka.sasl.oauth import AbstractTokenProvider
+from kafka.net.sasl.oauth import AbstractTokenProvider
 from kafka.structs import OffsetAndMetadata
 
 import security
@@ -24,15 +24,6 @@ class Token(AbstractTokenProvider):
 
 if security.TOKEN:
     COMMON["sasl_oauth_token_provider"] = Token()
-
-
-class LockingClient(KafkaClient):
-    """For members of groups. The library's SASL login reads the socket in a callback, without the client's lock. If the
-    heartbeat thread takes the response first, the poll waits until the connection ends or the request times out."""
-
-    def _fire_pending_completed_requests(self) -> list[object]:
-        with self._lock:
-            return super()._fire_pending_completed_requests()
 
 
 def received(batches):
@@ -66,7 +57,7 @@ class Client:
 
     def describe(self, topic):
         [described] = administer("describe_topics", [topic])
-        return {p["partition"]: p["replicas"] for p in described["partitions"]}
+        return {p["partition_index"]: p["replica_nodes"] for p in described["partitions"]}
 
     def delete(self, topic):
         administer("delete_topics", [topic])
@@ -105,7 +96,7 @@ class Client:
 
     def copy(self, group, topic, copy, count):
         consumer = KafkaConsumer(topic, **COMMON, group_id=group, enable_auto_commit=False, auto_offset_reset="earliest",
-                                 isolation_level="read_committed", kafka_client=LockingClient)
+                                 isolation_level="read_committed")
         producer, copied = transactional(group), []
         while len(copied) < count:
             records = received(consumer.poll(2000))  # join says why so long
@@ -113,7 +104,7 @@ class Client:
                 producer.begin_transaction()
                 send(producer, copy, records)
                 offsets = {p: OffsetAndMetadata(consumer.position(p), "", -1) for p in consumer.assignment()}
-                producer.send_offsets_to_transaction(offsets, group)
+                producer.send_offsets_to_transaction(offsets, consumer.group_metadata())
                 producer.commit_transaction()
                 copied += records
         producer.close()
@@ -122,7 +113,7 @@ class Client:
 
     def join(self, group, topic, got, leaving):
         consumer = KafkaConsumer(topic, **COMMON, group_id=group, enable_auto_commit=False, auto_offset_reset="earliest",
-                                 heartbeat_interval_ms=500, session_timeout_ms=10000, kafka_client=LockingClient)
+                                 heartbeat_interval_ms=500, session_timeout_ms=10000)
         while not leaving.is_set():
             # A poll that ends while the member is being given its partitions forgets them for good: short ones do not do.
             records = received(consumer.poll(2000))
