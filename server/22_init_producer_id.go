@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"varve/coordinator/txn"
+	"varve/internal/protocol"
 )
 
 var _ = register(api{key: kmsg.InitProducerID, asks: true, min: 0, max: 5,
@@ -97,7 +98,7 @@ func (s *Server) checkInitProducerID(req *kmsg.InitProducerIDRequest) error {
 		return kerr.InvalidRequest
 	}
 
-	if req.TransactionalID != nil && *req.TransactionalID == "" {
+	if id := req.TransactionalID; id != nil && (*id == "" || len(*id) > protocol.MaxString) {
 		return kerr.InvalidRequest
 	}
 	return nil

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"varve/commitlog"
+	"varve/internal/protocol"
 )
 
 const (
@@ -352,7 +353,10 @@ func (a *answers) encode(b []byte, x *exchange, m kmsg.Response) (out []byte, er
 	}
 
 	// The size stands in front, and is known only when the body is encoded.
-	whole := m.AppendTo(appendHeader(b, 0, x.correlationID, x.headerTags()))
+	whole, isTruncated := protocol.AppendResponse(appendHeader(b, 0, x.correlationID, x.headerTags()), m)
+	if isTruncated {
+		a.server.log.Warn("truncated strings in a response", "api", x.api.key.Name(), "max_bytes", protocol.MaxString)
+	}
 	binary.BigEndian.PutUint32(whole[len(b):], uint32(len(whole)-len(b)-sizePrefix))
 	return whole, nil
 }

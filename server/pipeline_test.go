@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io"
 	"runtime"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -19,6 +18,9 @@ import (
 	"varve/internal/test/testwait"
 	"varve/metadata"
 )
+
+// pad makes a message larger by a tagged field, since strings are limited.
+func pad(tags *kmsg.Tags, size int) { tags.Set(99, make([]byte, size)) }
 
 // TestAnswersNotTakenAreBounded: the answers behind one that is waited for, or that the peer does
 // not take, cannot pile up: neither many nor large ones.
@@ -34,7 +36,7 @@ func TestAnswersNotTakenAreBounded(t *testing.T) {
 			t.Cleanup(unblock)
 			swapHandler(t, kmsg.DescribeCluster, func(context.Context, *Server, *request) reply {
 				resp := kmsg.NewPtrDescribeClusterResponse()
-				resp.ClusterID = strings.Repeat("x", c.size)
+				pad(&resp.UnknownTags, c.size)
 				if started.Add(1) == 1 {
 					return later(func(context.Context) reply {
 						<-release
@@ -79,7 +81,7 @@ func TestSlowClientsGetLargeAnswers(t *testing.T) {
 					return answer(resp)
 				})
 			}
-			resp.ClusterID = strings.Repeat("x", size)
+			pad(&resp.UnknownTags, size)
 			return answer(resp)
 		})
 
@@ -277,9 +279,8 @@ func TestLargeRequestsAreForgottenWhenAnswered(t *testing.T) {
 	var told weak.Pointer[kmsg.DescribeConfigsResponse]
 	answered := make(chan struct{})
 	swapHandler(t, kmsg.DescribeConfigs, func(_ context.Context, _ *Server, r *request) reply {
-		text := strings.Repeat("x", 32<<20) // more than the buffers of a connection take
 		resp := kmsg.NewPtrDescribeConfigsResponse()
-		resp.Resources = []kmsg.DescribeConfigsResponseResource{{ErrorMessage: &text}}
+		pad(&resp.UnknownTags, 32<<20) // more than the buffers of a connection take
 		asked = weak.Make(r)
 		told = weak.Make(resp)
 		close(answered)
@@ -374,7 +375,7 @@ func TestWhoLeadsAndWhere(t *testing.T) {
 func TestAnIdleConnectionKeepsLittleMemory(t *testing.T) {
 	swapHandler(t, kmsg.DescribeCluster, func(context.Context, *Server, *request) reply {
 		resp := kmsg.NewPtrDescribeClusterResponse()
-		resp.ClusterID = strings.Repeat("x", 900<<10)
+		pad(&resp.UnknownTags, 900<<10)
 		return answer(resp)
 	})
 

@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"varve/coordinator"
+	"varve/internal/protocol"
 	"varve/metadata"
 )
 
@@ -33,6 +34,11 @@ func (c *Coordinator) JoinOffsets(ctx context.Context, id string, p metadata.Pro
 }
 
 func (c *Coordinator) join(ctx context.Context, id string, p metadata.Producer, parts Parts, implied bool) error {
+	// No request to a peer can carry such an id, and the attempt would end a connection that other producers share.
+	if len(id) > protocol.MaxString {
+		return kerr.InvalidProducerIDMapping
+	}
+
 	err := c.route(ctx, id, p, parts, implied)
 	if errors.Is(err, kerr.ProducerFenced) {
 		return kerr.InvalidProducerEpoch

@@ -259,7 +259,7 @@ func kafkaBrokerTable() []Def {
 		endless(brokerNumber("connections.max.idle.ms", Long, "600000", false, -1, anyLong,
 			"After how long an idle connection is closed, in ms.")),
 		brokerNumber("offset.metadata.max.bytes", Int, "4096", false, 0, anyInt,
-			"Largest metadata of a committed offset, in bytes."),
+			"Largest metadata of a committed offset, in bytes. The protocol carries at most 32767."),
 		brokerNumber("offsets.retention.minutes", Int, "10080", false, 1, anyInt,
 			"How long an empty group's offsets are kept, in minutes."),
 		brokerNumber("offsets.retention.check.interval.ms", Long, "600000", false, 1, anyLong,

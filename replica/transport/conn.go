@@ -144,6 +144,9 @@ func (c *conn) Send(req kmsg.Request) error {
 	}
 
 	c.out = c.format.AppendRequest(c.out[:0], req, c.expect(req))
+	if c.out == nil {
+		return fmt.Errorf("a field of %s is too long", kmsg.NameForKey(req.Key()))
+	}
 
 	// Without a deadline a broker that stands still would keep the sender waiting.
 	if err := c.nc.SetWriteDeadline(time.Now().Add(sendTimeout)); err != nil {

@@ -108,7 +108,7 @@ func appendResponse(out []byte, resp kmsg.Response, correlation int32) []byte {
 	if resp.IsFlexible() && resp.Key() != int16(kmsg.ApiVersions) {
 		out = append(out, 0) // no tags
 	}
-	out = resp.AppendTo(out)
+	out, _ = protocol.AppendResponse(out, resp) // only names from the request can be too long
 	binary.BigEndian.PutUint32(out, uint32(len(out)-4))
 	return out
 }

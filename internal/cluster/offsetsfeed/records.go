@@ -3,13 +3,13 @@ package offsetsfeed
 import (
 	"iter"
 	"maps"
-	"math"
 	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"varve/internal/cluster/mirrorstate"
+	"varve/internal/protocol"
 	"varve/metadata"
 )
 
@@ -19,7 +19,7 @@ const (
 	valueVersion                = 3
 	expiringOffsetVersion       = 1 // the only one with an expiry time
 
-	maxString      = math.MaxInt16 // bytes; requests of flexible versions can carry more
+	maxString      = protocol.MaxString
 	unknownTimeout = -time.Millisecond
 )
 
