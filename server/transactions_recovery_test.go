@@ -3,6 +3,7 @@ package server
 import (
 	"context"
 	"errors"
+	"fmt"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -17,9 +18,7 @@ import (
 	"varve/metadata"
 )
 
-// beginWriting returns a producer that has written a record to each partition, in a transaction
-// that still runs.
-func beginWriting(ctx context.Context, t *testing.T, addr, id string, options ...kgo.Opt) *kgo.Client {
+func newProducer(t *testing.T, addr, id string, options ...kgo.Opt) *kgo.Client {
 	t.Helper()
 	producer, err := kgo.NewClient(append(options, kgo.SeedBrokers(addr), kgo.TransactionalID(id),
 		kgo.RecordPartitioner(kgo.ManualPartitioner()))...)
@@ -27,7 +26,14 @@ func beginWriting(ctx context.Context, t *testing.T, addr, id string, options ..
 		t.Fatal(err)
 	}
 	t.Cleanup(producer.Close)
+	return producer
+}
 
+// beginWriting returns a producer that has written a record to each partition, in a transaction
+// that still runs.
+func beginWriting(ctx context.Context, t *testing.T, addr, id string, options ...kgo.Opt) *kgo.Client {
+	t.Helper()
+	producer := newProducer(t, addr, id, options...)
 	if err := producer.BeginTransaction(); err != nil {
 		t.Fatal(err)
 	}
@@ -152,6 +158,24 @@ func TestHiddenTransactionsCostNoQuestions(t *testing.T) {
 	}
 }
 
+// renewEpoch sends InitProducerId with the epoch that a producer has had, which must bring a later one.
+func renewEpoch(ctx context.Context, client *kgo.Client, id string, old metadata.Producer) error {
+	req := kmsg.NewPtrInitProducerIDRequest()
+	req.TransactionalID = &id
+	req.TransactionTimeoutMillis = 60_000
+	req.ProducerID = old.ID
+	req.ProducerEpoch = old.Epoch
+
+	resp, err := req.RequestWith(ctx, client)
+	if err != nil {
+		return err
+	}
+	if resp.ErrorCode != 0 || resp.ProducerID != old.ID || resp.ProducerEpoch <= old.Epoch {
+		return fmt.Errorf("after %+v: %+v", old, resp)
+	}
+	return nil
+}
+
 // TestProducerOutlastsItsTimeout: the coordinator aborts the transaction of a slow producer. The
 // producer hears that with its next record, aborts, and goes on with the next transaction
 // (KIP-588).
@@ -167,6 +191,10 @@ func TestProducerOutlastsItsTimeout(t *testing.T) {
 			defer cancel()
 			producer := beginWriting(ctx, t, addr, "slow", kgo.MaxVersions(versions),
 				kgo.TransactionTimeout(4*time.Second))
+			id, epoch, err := producer.ProducerID(ctx)
+			if err != nil {
+				t.Fatal(err)
+			}
 			eventually(t, "the time-out", func() bool {
 				d, _ := s.cfg.Transactions.Describe(ctx, "slow")
 				return d[0].State == "CompleteAbort"
@@ -176,8 +204,17 @@ func TestProducerOutlastsItsTimeout(t *testing.T) {
 			if !errors.Is(late, kerr.InvalidProducerEpoch) {
 				t.Fatalf("a record after the time-out: %v", late)
 			}
-			if err := producer.EndTransaction(ctx, kgo.TryAbort); err != nil {
-				t.Fatalf("the abort: %v", err)
+			err = producer.EndTransaction(ctx, kgo.TryAbort)
+			if name == "the same epoch" {
+				// As in Kafka, an EndTxn before version 5 is fenced. This client gives up then; others ask for an epoch.
+				if !errors.Is(err, kerr.ProducerFenced) {
+					t.Fatalf("the abort: %v", err)
+				}
+				err = renewEpoch(ctx, producer, "slow", metadata.Producer{ID: id, Epoch: epoch})
+				producer = newProducer(t, addr, "slow", kgo.MaxVersions(versions))
+			}
+			if err != nil {
+				t.Fatalf("going on: %v", err)
 			}
 
 			write(ctx, t, producer, "next", true)
