@@ -82,11 +82,20 @@ func (c *Connector) Prepare(ctx context.Context, cc *pgx.ConnConfig) error {
 	if err != nil {
 		return fmt.Errorf("%w: %w", errSecret, err)
 	}
-	cc.Host = now.ConnConfig.Host
-	cc.Port = now.ConnConfig.Port
-	cc.TLSConfig = now.ConnConfig.TLSConfig
-	cc.Fallbacks = now.ConnConfig.Fallbacks
-	cc.Password = now.ConnConfig.Password
+
+	// pgx keeps the client's certificate in a private field, so the new settings are taken whole.
+	first := cc.Config
+	cc.Config = now.ConnConfig.Config
+
+	// The login stays, and so does all that NewConnector has set.
+	cc.Database = first.Database
+	cc.User = first.User
+	cc.RuntimeParams = first.RuntimeParams
+	cc.ConnectTimeout = first.ConnectTimeout
+	cc.DialFunc = first.DialFunc
+	cc.ValidateConnect = first.ValidateConnect
+	cc.OnPgError = first.OnPgError
+	cc.AfterConnect = first.AfterConnect
 
 	// Each connection has a canceller, which knows whether a COMMIT is under way on it.
 	spareCommits(cc)
