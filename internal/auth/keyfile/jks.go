@@ -3,6 +3,7 @@ package keyfile
 import (
 	"bytes"
 	"cmp"
+	"crypto/sha1"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
@@ -40,15 +41,29 @@ func loadJKS(data []byte, password, setting string) (keystore.KeyStore, error) {
 		return store, err
 	}
 
-	// The library has all entries by the time that it compares the digest.
-	switch err := store.Load(bytes.NewReader(data), secret); {
-	case err == nil, isWrongDigest(err) && password == "":
+	in := bytes.NewReader(data)
+	err = store.Load(in, secret)
+	if isWrongDigest(err) && password == "" {
+		entries := data[:len(data)-in.Len()-sha1.Size]
+		err = store.Load(bytes.NewReader(withEmptyPassword(entries)), nil)
+	}
+
+	switch {
+	case err == nil:
 		return store, nil
 	case isWrongDigest(err):
 		return store, fmt.Errorf("%s is not its password, or it is damaged", setting)
 	default:
 		return store, fmt.Errorf("it is JKS, but damaged (%w): copy it again", err)
 	}
+}
+
+// withEmptyPassword returns a store with these entries, and the digest that an empty password gives them. The library
+// cannot skip its check.
+func withEmptyPassword(entries []byte) []byte {
+	const salt = "Mighty Aphrodite" // a constant of the format
+	digest := sha1.Sum(slices.Concat([]byte(salt), entries))
+	return slices.Concat(entries, digest[:])
 }
 
 func keyPairInJKS(data []byte, storePassword, keyPassword string) (*tls.Certificate, error) {
