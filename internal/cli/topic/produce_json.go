@@ -3,6 +3,7 @@ package topic
 import (
 	"bytes"
 	"cmp"
+	"encoding/base64"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -107,13 +108,13 @@ func (j *jsonRecords) next() (importedRecord, error) {
 
 func (j *jsonRecords) nextValue() (importedRecord, error) {
 	j.bound.NextRecord()
-	hasMore := j.in.More() // passes over white space; Decode meets its error again
+	j.in.More() // reads up to the next value; Decode meets its error again
 
 	var ahead bufferedText
 	if _, err := io.Copy(&ahead, j.in.Buffered()); err != nil {
 		return importedRecord{}, err
 	}
-	if hasMore || ahead.first > ' ' {
+	if ahead.first != 0 {
 		j.line = 1 + j.bound.LineFeeds - ahead.lineFeeds
 	}
 	if ahead.first == '[' { // it may be the whole input
@@ -131,7 +132,7 @@ func (j *jsonRecords) nextValue() (importedRecord, error) {
 	return parseImported(text)
 }
 
-// A bufferedText learns what a decoder has read ahead.
+// A bufferedText learns what a decoder has read ahead, from the first byte that is no white space.
 type bufferedText struct {
 	first     byte
 	lineFeeds int
@@ -139,10 +140,15 @@ type bufferedText struct {
 
 // Write implements io.Writer.
 func (b *bufferedText) Write(text []byte) (int, error) {
-	if b.first == 0 && len(text) > 0 {
-		b.first = text[0]
+	rest := text
+	if b.first == 0 {
+		rest = bytes.TrimLeft(text, " \t\r\n")
 	}
-	b.lineFeeds += bytes.Count(text, []byte("\n"))
+	if b.first == 0 && len(rest) > 0 {
+		b.first = rest[0]
+	}
+
+	b.lineFeeds += bytes.Count(rest, []byte("\n"))
 	return len(text), nil
 }
 
@@ -271,6 +277,9 @@ func decodeStrictly(text []byte, into any) error {
 	err = fmt.Errorf("%s cannot be this JSON %s", cmp.Or(field, "it"), wrong.Value)
 	if field == "timestamp" || field == "ts" {
 		return fmt.Errorf("%w: want whole milliseconds since 1970", err)
+	}
+	if corrupt, ok := errors.AsType[base64.CorruptInputError](wrong.Err); ok {
+		return fmt.Errorf("%w: %w", err, corrupt)
 	}
 	return err
 }

@@ -120,10 +120,10 @@ func appendQuoted(out, text []byte) []byte {
 			out = append(out, '\\', shortEscapes[b])
 		default:
 			char, size := utf8.DecodeRune(text[i:])
-			if char == utf8.RuneError && size == 1 || textfmt.NeedsEscape(char) {
+			if textfmt.NeedsEscape(char) {
 				out = fmt.Appendf(out, `\u%04x`, char)
 			} else {
-				out = append(out, text[i:i+size]...)
+				out = utf8.AppendRune(out, char) // U+FFFD for a byte that is no UTF-8
 			}
 			i += size - 1
 		}
