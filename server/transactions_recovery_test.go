@@ -206,7 +206,7 @@ func TestProducerOutlastsItsTimeout(t *testing.T) {
 			}
 			err = producer.EndTransaction(ctx, kgo.TryAbort)
 			if name == "the same epoch" {
-				// As in Kafka, an EndTxn before version 5 is fenced. This client gives up then; others ask for an epoch.
+				// As in Kafka, an EndTxn before version 5 is fenced. This client then gives up, so ask in its place.
 				if !errors.Is(err, kerr.ProducerFenced) {
 					t.Fatalf("the abort: %v", err)
 				}

@@ -192,7 +192,9 @@ func (p *runningPod) terminate() {
 		p.stop()
 	default:
 		_ = p.broker.Process.Signal(syscall.SIGTERM) // it may have ended
-		<-p.exited
+		if err := <-p.exited; err != nil {
+			p.t.Logf("the broker has ended with %v", err)
+		}
 		p.broker = nil
 	}
 }

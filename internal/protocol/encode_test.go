@@ -24,7 +24,7 @@ func TestLongStringsAreTruncated(t *testing.T) {
 			got := &kmsg.DescribeConfigsResponse{Version: version}
 			err := got.ReadFrom(out[len("head"):])
 			if err != nil || isTruncated != (test.text != test.want) || len(got.Resources) != 2 {
-				t.Fatalf("%s, v%d: %v, truncated: %t, %d resources", name, version, err, isTruncated, len(got.Resources))
+				t.Fatalf("%s, v%d: %v, truncated: %t, %d items", name, version, err, isTruncated, len(got.Resources))
 			}
 
 			long, short := got.Resources[0], got.Resources[1]

@@ -36,7 +36,10 @@ func comparePages(t *testing.T, rows []metadata.RemoteSegment, paged int, from, 
 
 	var gotAborting []uuid.UUID
 	var gotGaps []bool
-	for s := range p.MayAbort(load, from) {
+	for s, err := range p.MayAbort(load, from) {
+		if err != nil {
+			t.Fatal(err)
+		}
 		gotAborting, gotGaps = append(gotAborting, s.Row.ID), append(gotGaps, s.BeforeGap)
 	}
 	var followed []metadata.RemoteSegment

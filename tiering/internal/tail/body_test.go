@@ -79,7 +79,9 @@ func TestABufferIsHeldUntilTheLastRequestHasEnded(t *testing.T) {
 	go func() { result <- write.Put(ctx, Key{}, o, body) }()
 	sent := <-bucket.bodies
 	cancel()
-	<-result
+	if err := <-result; err == nil {
+		t.Error("a request that was given up has succeeded")
+	}
 	write.End()
 
 	got := make([]byte, len("batches"))
