@@ -5,7 +5,7 @@ from contextlib import closing
 import kafka
 from kafka import KafkaAdminClient, KafkaConsumer, KafkaProducer, TopicPartition
 from kafka.admin import NewTopic
-from kafka.errors import KafkaError
+from kafka.errors import KafkaConnectionError, KafkaError
 from kafka.net.sasl.oauth import AbstractTokenProvider
 from kafka.structs import OffsetAndMetadata
 
@@ -116,7 +116,11 @@ class Client:
                                  heartbeat_interval_ms=500, session_timeout_ms=10000)
         while not leaving.is_set():
             # A poll that ends while the member is being given its partitions forgets them for good: short ones do not do.
-            records = received(consumer.poll(2000))
+            try:
+                records = received(consumer.poll(2000))
+            except KafkaConnectionError as error:  # no broker is up, and the library does not retry by itself
+                print(error, file=sys.stderr)
+                continue
             if records:
                 got(records)
                 try:
