@@ -152,6 +152,7 @@ func TestConnectsTypesAreTheSameInAvroAndJSON(t *testing.T) {
 		{logicalType("int32", "Time", "time-millis"), integer(86399999), "long", "86399999000"},
 		{logicalType("int64", "Timestamp", "timestamp-millis"), integer(-1), "timestamptz", "-1000"},
 		{date, integer(2145042905), "date", "2145042905"},
+		{date, integer(2146033979), "date", "2147483647"},
 		{date, integer(-2147472692), "date", "2147483647"},
 		{date, integer(-2147472691), "date", "-2147483647"},
 		{date, integer(-622191234), "date", "2147483647"},

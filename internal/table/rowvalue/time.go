@@ -53,10 +53,12 @@ const jdbcInfinity, jdbcMinusInfinity = 9223372036825200000, -922337203683240000
 // maxMicros bounds the finite timestamps. DuckDB fails on the last days that a long can hold.
 const maxMicros = 9.2e18
 
-// infiniteDates has what Debezium 3.4 sends for Postgres's infinite dates, which overflow its 32 bits. They lie over a
-// million years before Postgres's first date. A snapshot converts them in the connector's time zone, so they may be a
-// day off. Tables have DuckDB's infinity.
+// infiniteDates has what Debezium sends for Postgres's infinite dates. All lie outside of Postgres's range, most
+// because they overflow 32 bits. A snapshot converts them in the connector's time zone, so they may be a day off.
+// Tables have DuckDB's infinity.
 var infiniteDates = map[int64]int64{
+	2146033979: math.MaxInt32, // Debezium 3.8; 3.4 sends only the others
+
 	-2147472692: math.MaxInt32, -2147472691: -math.MaxInt32, // from the log
 	-622191235: math.MaxInt32, -622191234: math.MaxInt32, -622191233: math.MaxInt32,
 	-625821273: -math.MaxInt32, -625821272: -math.MaxInt32, -625821271: -math.MaxInt32,
@@ -66,7 +68,7 @@ var infiniteDates = map[int64]int64{
 func (t TimeType) Value(v int64) (int64, bool) {
 	millis := t.Unit == time.Millisecond
 	switch {
-	case t.Kind == iceberg.Date && v < -1<<29 && infiniteDates[v] != 0:
+	case t.Kind == iceberg.Date && max(v, -v) > 1<<29 && infiniteDates[v] != 0:
 		return infiniteDates[v], true
 	case v == jdbcInfinity || v == math.MaxInt64 || millis && v == jdbcInfinity/1000:
 		return math.MaxInt64, true
