@@ -23,7 +23,7 @@ const MOMENT: Duration = Duration::from_millis(100);
 fn main() {
     let address = std::env::args().nth(1).expect("an address");
     let admin = config(&address, &[]).create().expect("an admin client");
-    contract::serve("0.39.0", Rdkafka { address, admin, producers: HashMap::new() });
+    contract::serve("0.40.0", Rdkafka { address, admin, producers: HashMap::new() });
 }
 
 fn config(address: &str, more: &[(&str, &str)]) -> ClientConfig {
