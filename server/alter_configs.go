@@ -13,6 +13,7 @@ import (
 
 	"varve/internal/config"
 	"varve/internal/config/feature"
+	"varve/internal/protocol"
 	"varve/internal/protocol/kafkaerr"
 	"varve/internal/replication/topicdefaults"
 	"varve/metadata"
@@ -20,7 +21,7 @@ import (
 
 // maxConfigValue is the longest value of a configuration, in bytes: a Kafka string of the older
 // versions.
-const maxConfigValue = 32767
+const maxConfigValue = protocol.MaxString
 
 // ConfigStore changes configurations: one resource in one transaction.
 type ConfigStore interface {
