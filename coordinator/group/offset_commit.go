@@ -10,6 +10,7 @@ import (
 	"varve/coordinator"
 	"varve/internal/cluster/mirrorstate"
 	"varve/internal/config"
+	wire "varve/internal/protocol"
 	"varve/metadata"
 )
 
@@ -122,9 +123,16 @@ func setCodes(codes []*int16, err *kerr.Error) {
 }
 
 // isTooLarge checks offset.metadata.max.bytes, which counts as Java's strings do: in UTF-16.
+// Whatever that allows, a response could not return more than wire.MaxString bytes.
 func (c *Coordinator) isTooLarge(text *string) bool {
-	return text != nil && len(*text) > c.cfg.OffsetMetadataMax &&
-		len(utf16.Encode([]rune(*text))) > c.cfg.OffsetMetadataMax
+	if text == nil {
+		return false
+	}
+	if len(*text) > wire.MaxString {
+		return true
+	}
+
+	return len(*text) > c.cfg.OffsetMetadataMax && len(utf16.Encode([]rune(*text))) > c.cfg.OffsetMetadataMax
 }
 
 func newOffsetCommit(req *kmsg.OffsetCommitRequest, topic metadata.TopicID,

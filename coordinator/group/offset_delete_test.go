@@ -1,11 +1,13 @@
 package group
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	wire "varve/internal/protocol"
 	"varve/internal/test/testpg"
 )
 
@@ -97,5 +99,27 @@ func TestLargeMetadata(t *testing.T) {
 		r := commitRequest("g", member, x.generation, 0, 1)
 		r.Topics[0].Partitions[0].Metadata = &x.text
 		expectCode(t, x.text, commitCode(c.OffsetCommit(t.Context(), r)), x.want)
+	}
+}
+
+// OffsetFetch would return such metadata truncated.
+func TestMetadataBeyondTheLongestStringIsRefused(t *testing.T) {
+	t.Parallel()
+	h := newHouse(t, testpg.URL(t))
+	c := h.own(t, func(cfg *Config) { cfg.OffsetMetadataMax = 1 << 20 })
+	member, generation := joinAlone(t, c, "g")
+
+	longest := strings.Repeat("x", wire.MaxString)
+	for name, test := range map[string]struct {
+		text string
+		want *kerr.Error
+	}{
+		"the longest":                {longest, nil},
+		"one byte more":              {longest + "x", kerr.OffsetMetadataTooLarge},
+		"a last letter of two bytes": {longest[1:] + "ä", kerr.OffsetMetadataTooLarge},
+	} {
+		r := commitRequest("g", member, generation, 0, 1)
+		r.Topics[0].Partitions[0].Metadata = &test.text
+		expectCode(t, name, commitCode(c.OffsetCommit(t.Context(), r)), test.want)
 	}
 }

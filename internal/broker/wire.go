@@ -21,7 +21,6 @@ import (
 	"varve/internal/cluster/offsetsfeed"
 	"varve/internal/cluster/takeover"
 	"varve/internal/config/feature"
-	"varve/internal/protocol"
 	"varve/internal/registry/validation"
 	"varve/internal/replication/commits"
 	"varve/membership"
@@ -176,7 +175,7 @@ func (b *broker) wireGroups(node *membership.Node) {
 		MaxSession:             time.Duration(b.cfg.GroupMaxSessionTimeoutMs) * time.Millisecond,
 		InitialRebalanceDelay:  b.cfg.GroupInitialRebalanceDelay,
 		MaxSize:                int(b.cfg.GroupMaxSize),
-		OffsetMetadataMax:      min(int(b.cfg.OffsetMetadataMaxBytes), protocol.MaxString),
+		OffsetMetadataMax:      int(b.cfg.OffsetMetadataMaxBytes),
 		ClassicOnly:            !slices.Contains(b.cfg.GroupProtocols, "consumer"),
 		ConsumerSession:        b.cfg.GroupConsumerSessionTimeout,
 		ConsumerInterval:       b.cfg.GroupConsumerHeartbeatInterval,
