@@ -89,7 +89,7 @@ test-sql: $(GOTESTSUM) ## the SQL tests on the oldest and the newest Postgres
 SUITES = cluster faults disk upgrade restore install clients transactions tables queues ...
 
 test-e2e: build $(GOTESTSUM) ## the binary with real clients, Kafka and faults; one suite of e2e/: make test-cluster FLAGS="-v -run TestKill"
-	$(if $(filter clients orchestrator pipelines mirror movein queues registry tables,$(SUITES)),testdata/clients/clients.sh install)
+	$(if $(filter clients orchestrator pipelines mirror movein queues registry security tables,$(SUITES)),testdata/clients/clients.sh install)
 	VARVE_BINARY=$(CURDIR)/bin/varve $(GO_TEST) -tags e2e -count=1 -p 2 $(addprefix ./e2e/,$(SUITES)) $(FLAGS)
 
 test-%:
