@@ -9,7 +9,7 @@ shopt -s nullglob
 umask 022
 cd "$(dirname "$0")/../.."
 
-nfpm=github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.49.2
+nfpm=github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.48.0
 known_targets="linux/amd64 linux/arm64 darwin/amd64 darwin/arm64"
 
 fail() {
