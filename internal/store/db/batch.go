@@ -33,13 +33,7 @@ func (d *DB) UpdateAtOnce(ctx context.Context, o Op, statements func() *pgx.Batc
 
 // sendAtOnce runs batch in a transaction that ends with it.
 func (d *DB) sendAtOnce(ctx context.Context, batch *pgx.Batch) error {
-	ctx, cancel := context.WithTimeout(ctx, atOnceTimeout)
-	defer cancel()
-	conn, err := d.work.Acquire(ctx)
-	if err != nil {
-		return err
-	}
-	defer conn.Release()
-
-	return d.committing(conn.Conn(), func() error { return conn.SendBatch(ctx, batch).Close() })
+	return withConn(ctx, d.work, atOnceTimeout, func(ctx context.Context, conn *pgx.Conn) error {
+		return d.committing(conn, func() error { return conn.SendBatch(ctx, batch).Close() })
+	})
 }

@@ -55,7 +55,7 @@ func (d *DB) Query(ctx context.Context, o Op, f func(context.Context, Querier) e
 	return d.QueryWithin(ctx, o, beginTimeout, f)
 }
 
-// QueryWithin is Query with first as the bound of the first attempt. That includes the wait for a
+// QueryWithin is Query with first as the bound of the first attempt, and of its wait for a
 // connection, which is longer when many callers come at once.
 func (d *DB) QueryWithin(ctx context.Context, o Op, first time.Duration,
 	f func(context.Context, Querier) error) error {
@@ -66,12 +66,30 @@ func (d *DB) QueryWithin(ctx context.Context, o Op, first time.Duration,
 	defer leave()
 	o.Background = false // both attempts have this one turn
 
-	soon, cancel := context.WithTimeout(ctx, first)
-	defer cancel()
-	if f(soon, d.work) == nil {
+	err = withConn(ctx, d.work, first, func(ctx context.Context, conn *pgx.Conn) error { return f(ctx, conn) })
+	if err == nil {
 		return nil
 	}
 	return d.Update(ctx, o, func(ctx context.Context, tx pgx.Tx) error { return f(ctx, tx) })
+}
+
+// withConn waits up to timeout for a connection of pool, and then gives f as long again.
+//
+// The wait must not shorten f's time. A statement that times out takes its connection and all prepared statements with
+// it. A busy pool would so lose its connections, and become busier by replacing them.
+func withConn(ctx context.Context, pool *pgxpool.Pool, timeout time.Duration,
+	f func(context.Context, *pgx.Conn) error) error {
+	waiting, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	conn, err := pool.Acquire(waiting)
+	if err != nil {
+		return err
+	}
+	defer conn.Release()
+
+	running, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	return f(running, conn.Conn())
 }
 
 // awaitTurn waits until a background operation may take a connection. Others may at once. The caller
