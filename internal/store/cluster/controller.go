@@ -28,8 +28,9 @@ func (s *Store) AcquireController(ctx context.Context, id metadata.BrokerID, ttl
 		func(ctx context.Context, tx pgx.Tx) error {
 			ok = false
 
-			// The first look takes no locks, for which a working controller would have to wait.
-			if held, err := leaseOfOthers(ctx, tx, id, ``); err != nil || held > 0 {
+			// The first look takes no locks, for which a working controller would have to wait. After a
+			// failover it fails until the brokers have agreed: heartbeats would wait for their locks, too.
+			if held, err := leaseOfOthers(ctx, tx, id, `WHERE settled_history()`); err != nil || held > 0 {
 				return cmp.Or(err, db.ErrRollback)
 			}
 
@@ -91,11 +92,11 @@ func (s *Store) ControllerLease(ctx context.Context, id metadata.BrokerID, ttl t
 
 // leaseOfOthers returns for how long another broker than id holds the controller's lease, 0 when it
 // is free.
-func leaseOfOthers(ctx context.Context, tx pgx.Tx, id metadata.BrokerID, locking string) (time.Duration, error) {
+func leaseOfOthers(ctx context.Context, tx pgx.Tx, id metadata.BrokerID, clause string) (time.Duration, error) {
 	var ms int64
 	err := tx.QueryRow(ctx, `SELECT CASE WHEN l.expires_at < clock_timestamp() OR e.broker_id = $1 THEN 0
 		ELSE 1 + (1000 * extract(epoch FROM l.expires_at - clock_timestamp()))::bigint END
-		FROM controller_lease l, controller_epoch e `+locking, id).Scan(&ms)
+		FROM controller_lease l, controller_epoch e `+clause, id).Scan(&ms)
 	return time.Duration(ms) * time.Millisecond, err
 }
 

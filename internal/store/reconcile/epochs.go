@@ -52,6 +52,7 @@ func lockAll(ctx context.Context, tx pgx.Tx) error {
 // then by by; numbers near their end by half of what is left. The controller is elected anew.
 func raiseAll(ctx context.Context, tx pgx.Tx, floor, by int32) error {
 	const raised = `greatest(%[1]s, $1) + least($2, (2147483647 - greatest(%[1]s, $1)) / 2)`
+	var b pgx.Batch
 	for _, sql := range []string{
 		`UPDATE controller_epoch SET epoch = greatest(epoch, $1) + $2, broker_id = -1`,
 		`UPDATE controller_lease SET epoch = greatest(epoch, $1) + $2, expires_at = '-infinity', absences = NULL`,
@@ -59,21 +60,19 @@ func raiseAll(ctx context.Context, tx pgx.Tx, floor, by int32) error {
 			fmt.Sprintf(raised, "partition_epoch"),
 		`UPDATE coordinator_shard SET epoch = ` + fmt.Sprintf(raised, "epoch"),
 	} {
-		if _, err := tx.Exec(ctx, sql, floor, by); err != nil {
-			return err
-		}
+		b.Queue(sql, floor, by)
+	}
+
+	// Producer ids go by a clock, which may be behind that of the server that is gone: by an hour
+	// at most, in microseconds.
+	b.Queue(`UPDATE producer_id_block
+		SET next = greatest(next, extract(epoch FROM clock_timestamp())::bigint * 1000000) + 3600000000`)
+	if err := tx.SendBatch(ctx, &b).Close(); err != nil {
+		return err
 	}
 
 	if err := cluster.RemoveBucketAfterFailover(ctx, tx, nil); err != nil {
 		return err
 	}
-	if err := cluster.SkipNodeIDs(ctx, tx); err != nil {
-		return err
-	}
-
-	// Producer ids go by a clock, which may be behind that of the server that is gone: by an hour
-	// at most, in microseconds.
-	_, err := tx.Exec(ctx, `UPDATE producer_id_block
-		SET next = greatest(next, extract(epoch FROM clock_timestamp())::bigint * 1000000) + 3600000000`)
-	return err
+	return cluster.SkipNodeIDs(ctx, tx)
 }

@@ -13,7 +13,7 @@ import (
 	"varve/metadata"
 )
 
-// History is the row of table history, locked, and what goes with it.
+// History is the row of table history, and what goes with it.
 type History struct {
 	Server  string // the history that the server writes
 	Settled string // the one that the brokers have agreed on
@@ -26,19 +26,24 @@ type History struct {
 	now     time.Time
 }
 
+const selectHistory = `SELECT server_history(), server, opened, history_id, before_id, known_id, settled_version,
+		greatest(opened_at, 'epoch'), found_version, known_version, awaited, heard, attested,
+		greatest(objected_until, 'epoch'), clock_timestamp()
+	FROM history`
+
 // LockHistory locks the row before anything else, so that one report comes after the other.
 func LockHistory(ctx context.Context, tx pgx.Tx) (r History, err error) {
+	err = r.scan(tx.QueryRow(ctx, selectHistory+` FOR UPDATE`))
+	return r, err
+}
+
+func (r *History) scan(row pgx.Row) error {
 	var awaited, heard []int32
-	row := tx.QueryRow(ctx,
-		`SELECT server_history(), server, opened, history_id, before_id, known_id, settled_version,
-			greatest(opened_at, 'epoch'), found_version, known_version, awaited, heard, attested,
-			greatest(objected_until, 'epoch'), clock_timestamp()
-		FROM history FOR UPDATE`)
-	err = row.Scan(&r.Server, &r.Settled, &r.opened, &r.id, &r.before, &r.known, &r.version, &r.round.OpenedAt,
+	err := row.Scan(&r.Server, &r.Settled, &r.opened, &r.id, &r.before, &r.known, &r.version, &r.round.OpenedAt,
 		&r.round.Found, &r.round.Known, &awaited, &heard, &r.round.Attested, &r.round.ObjectedUntil, &r.now)
 	r.round.Awaited = db.BrokerIDs(awaited)
 	r.round.Heard = db.BrokerIDs(heard)
-	return r, err
+	return err
 }
 
 // reopen opens the settled history again if t knows that the database lacks commits of it: somebody
@@ -84,40 +89,34 @@ func (r History) save(ctx context.Context, tx pgx.Tx) error {
 // everything begin new epochs: the lost commits may have given out some that nobody remembers.
 func (r History) settleHistory(ctx context.Context, tx pgx.Tx) error {
 	floor := metadata.EpochFloor(r.now)
-	_, err := tx.Exec(ctx,
-		`UPDATE history SET server = opened, before_id = known_id, history_id = gen_random_uuid(),
+
+	// All changes of the metadata wait meanwhile, so the statements go in batches.
+	var settle pgx.Batch
+	settle.Queue(`UPDATE history SET server = opened, before_id = known_id, history_id = gen_random_uuid(),
 			settled_at = clock_timestamp(), settled_version = (SELECT greatest(v, $1) + $2 FROM meta_version)`,
 		max(r.round.Known, int64(floor)), metadata.EpochGap)
-	if err != nil {
-		return err
-	}
 
 	// A broker that comes late is compared with the partitions as they are before their epochs
 	// rise.
-	for _, sql := range []string{`DELETE FROM settled_partition`,
-		`INSERT INTO settled_partition SELECT topic_id, partition, partition_epoch FROM partition`} {
-		if _, err := tx.Exec(ctx, sql); err != nil {
-			return err
-		}
+	settle.Queue(`DELETE FROM settled_partition`)
+	settle.Queue(`INSERT INTO settled_partition SELECT topic_id, partition, partition_epoch FROM partition`)
+	if err := tx.SendBatch(ctx, &settle).Close(); err != nil {
+		return err
 	}
+
 	if err := raiseAll(ctx, tx, floor, metadata.EpochGap); err != nil {
 		return err
 	}
 
 	// No more reports are awaited. So it is known which transactions are decided.
-	if _, err := tx.Exec(ctx, txn.CommitDecidedOffsets, int16(metadata.Committed)); err != nil {
-		return err
-	}
-	if _, err := tx.Exec(ctx, txn.DropDecidedOffsets, txn.WithoutDecision); err != nil {
-		return err
-	}
+	var finish pgx.Batch
+	finish.Queue(txn.CommitDecidedOffsets, int16(metadata.Committed))
+	finish.Queue(txn.DropDecidedOffsets, txn.WithoutDecision)
 
-	// db.NextVersion adds the one that is missing here.
-	if _, err := tx.Exec(ctx, `UPDATE meta_version SET v = (SELECT settled_version - 1 FROM history)`); err != nil {
-		return err
-	}
-	_, err = db.NextVersion(ctx, tx)
-	return err
+	// db.RaiseVersion adds the one that is missing here.
+	finish.Queue(`UPDATE meta_version SET v = (SELECT settled_version - 1 FROM history)`)
+	finish.Queue(db.RaiseVersion, db.NotifyChannel)
+	return tx.SendBatch(ctx, &finish).Close()
 }
 
 // BeginHistory settles a new history without a reconciliation.

@@ -19,6 +19,8 @@ import (
 	"varve/metadata"
 )
 
+var testifyOp = db.BrokerOp("testify in a hearing")
+
 // Testify takes in what a broker remembers of a database that may have lost commits. It returns
 // true if the history is settled, by this report or before it. Until it is, no change of the
 // metadata is accepted. Repeating a report is harmless. metadata.Hearing has the rules.
@@ -26,13 +28,18 @@ import (
 // A broker may come when the history is settled already. If it remembers the history before that
 // one, its memory is compared, too.
 func (s *Store) Testify(ctx context.Context, t metadata.Testimony) (settled bool, err error) {
+	found, err := s.readProgress(ctx)
+	if err != nil || found.canPostpone(t) {
+		return false, err
+	}
+
 	// Connections to the server that was the primary before may still work, and that server may
-	// still take writes.
-	if t.Memory != nil {
+	// still take writes. Replacing them once is enough: heartbeats have to wait for the logins.
+	if t.Memory != nil && !found.hasHeard(t) {
 		s.db.Reset()
 	}
 
-	err = s.db.Update(ctx, db.BrokerOp("testify in a hearing"), func(ctx context.Context, tx pgx.Tx) error {
+	err = s.db.Update(ctx, testifyOp, func(ctx context.Context, tx pgx.Tx) error {
 		r, err := LockHistory(ctx, tx)
 		if err != nil {
 			return err
