@@ -80,8 +80,15 @@ func begin(t *testing.T, brokers int, options ...testcluster.ClusterOption) *sce
 	return s
 }
 
-// needsIdleCPU has the tests that need a healthy bucket: to a starved follower it is slow.
-var needsIdleCPU = map[string]bool{"TestOnlyPointersCrossRacks": true, "TestTheBucketPathFails/direct": true}
+// needsIdleCPU has the tests that run beside no other scene.
+var needsIdleCPU = map[string]bool{
+	// To a starved follower a healthy bucket is slow.
+	"TestOnlyPointersCrossRacks":    true,
+	"TestTheBucketPathFails/direct": true,
+
+	// Its recovery takes over a hundred round trips in a row, through proxies that share this process with the loads.
+	"TestPostgresForgets": true,
+}
 
 // stage is a cluster without topics.
 func stage(t *testing.T, brokers int, options ...testcluster.ClusterOption) *scene {
