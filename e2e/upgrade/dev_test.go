@@ -8,7 +8,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"varve/internal/test/testcluster"
 	"varve/internal/test/testenv"
@@ -30,6 +32,9 @@ func TestDev(t *testing.T) {
 					b.Start(t)
 					compare(t, program, want, readNotes(t, b, int64(len(want)-1)))
 					want = readNotes(t, b, writeNote(t, b, "of "+program))
+					if program == testcluster.Binary(t) {
+						awaitHighWatermark(t, b, int64(len(want)))
+					}
 				}
 			})
 		}
@@ -76,4 +81,36 @@ func readNotes(t *testing.T, b *testcluster.Broker, last int64) state {
 		fetches.EachRecord(func(r *kgo.Record) { s[fmt.Sprintf("record %d", r.Offset)] = describe(r) })
 	}
 	return s
+}
+
+// awaitHighWatermark waits until every broker knows that the notes below end are committed. Followers hear of that
+// later than clients. At a low feature level, a broker that is left alone before then cannot upload the last note, and
+// rightly stops with status 3.
+func awaitHighWatermark(t *testing.T, b *testcluster.Broker, end int64) {
+	t.Helper()
+	cl, err := kgo.NewClient(kgo.SeedBrokers(strings.Split(b.Addr, ",")...))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer cl.Close()
+	topics, err := kadm.NewClient(cl).ListTopics(t.Context(), notes)
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	for _, id := range topics[notes].Partitions[0].Replicas {
+		testcluster.Eventually(t, wait, func() error {
+			req := kmsg.NewPtrFetchRequest()
+			req.Topics = []kmsg.FetchRequestTopic{{Topic: notes, TopicID: topics[notes].ID,
+				Partitions: []kmsg.FetchRequestTopicPartition{kmsg.NewFetchRequestTopicPartition()}}}
+			resp, err := req.RequestWith(t.Context(), cl.Broker(int(id)))
+			if err != nil {
+				return err
+			}
+			if p := resp.Topics[0].Partitions[0]; p.HighWatermark < end {
+				return fmt.Errorf("broker %d has high watermark %d, error %d", id, p.HighWatermark, p.ErrorCode)
+			}
+			return nil
+		})
+	}
 }
