@@ -2,6 +2,7 @@ package scenario
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
 	"os"
@@ -50,7 +51,11 @@ func (c takeoverCluster) produceToAll(client *kgo.Client, topic string, partitio
 	for i := range records {
 		records[i] = &kgo.Record{Topic: topic, Value: []byte("value")}
 	}
-	c.check(client.ProduceSync(c.ctx, records...).FirstErr())
+
+	// With many partitions and the race detector, the steps before this one may use up the time of c.ctx.
+	ctx, cancel := context.WithTimeout(c.t.Context(), takeoverTimeout)
+	defer cancel()
+	c.check(client.ProduceSync(ctx, records...).FirstErr())
 }
 
 // countTakeover returns how many transactions a broker needs from a crash until it takes writes. All partitions have a
