@@ -78,7 +78,7 @@ func (e *engine) importGo() {
 
 	root := e.debianRoot()
 	e.must("install", "-D", "-m", "644", certificates, filepath.Join(root, certificates))
-	e.importImage("golang:1.26", root,
+	e.importImage("golang:1.27", root,
 		fmt.Sprintf(`ENV %s="/usr:ro %s:ro %s:ro %s:rw"`, lendVariable, dirs[0], dirs[1], dirs[2]),
 		fmt.Sprintf("ENV PATH=%s/bin:/usr/bin GOMODCACHE=%s GOCACHE=%s GOPROXY=off", dirs[0], dirs[1], dirs[2]))
 }
