@@ -5,6 +5,7 @@ from contextlib import closing
 import kafka
 from kafka import KafkaAdminClient, KafkaConsumer, KafkaProducer, TopicPartition
 from kafka.admin import NewTopic
+from kafka.cluster import ClusterMetadata
 from kafka.errors import KafkaConnectionError, KafkaError
 from kafka.net.sasl.oauth import AbstractTokenProvider
 from kafka.structs import OffsetAndMetadata
@@ -24,6 +25,19 @@ class Token(AbstractTokenProvider):
 
 if security.TOKEN:
     COMMON["sasl_oauth_token_provider"] = Token()
+
+refresh_metadata = ClusterMetadata.refresh_metadata
+
+
+async def refresh_despite_resets(cluster: ClusterMetadata, node_id: int | None = None) -> None:
+    """The library's loop of refreshes survives only its own errors. A killed broker may reset a new connection."""
+    try:
+        await refresh_metadata(cluster, node_id)
+    except OSError as error:
+        raise KafkaConnectionError(error) from error
+
+
+ClusterMetadata.refresh_metadata = refresh_despite_resets
 
 
 def received(batches):
