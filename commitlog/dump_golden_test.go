@@ -197,7 +197,10 @@ func TestDumpAsKafkaDumps(t *testing.T) {
 			if c.o.SanityOnly {
 				paths = paths[:preallocated] // Kafka's tool dies of pre-allocated time indexes
 			}
+
+			// Without the two permissions, Java warns about Kafka's libraries among the findings.
 			args := append([]string{"-Xmx256m", "-Dstdout.encoding=UTF-8", "-cp", libs,
+				"--sun-misc-unsafe-memory-access=allow", "--enable-native-access=ALL-UNNAMED",
 				"org.apache.kafka.tools.DumpLogSegments", "--files", strings.Join(paths, ",")}, c.args...)
 			cmd := exec.Command("java", args...)
 			var stdout, stderr, out, errs bytes.Buffer
