@@ -15,13 +15,20 @@ RUN mkdir -p /image/etc /image/volume /image/dev \
  && printf '%s\n' root:x:0:0::/root:/bin/sh varve:x:999:999::/var/lib/varve:/bin/sh > /image/etc/passwd \
  && printf '%s\n' root:x:0: varve:x:999: > /image/etc/group
 
+# The SDKs of Azure and Google link Apache Arrow and gRPC, which Varve does not call. These tags leave out Arrow's own
+# JSON library and gRPC's tracing, from the notices too.
+ENV GOFLAGS=-tags=arrow_json_stdlib,grpcnotrace
+
 # Without VERSION, the version is the commit. .dockerignore lets only the refs of .git in, and git wants a directory
-# for objects beside them. Inlining in SDKs and parsers would add over 2 MB.
+# for objects beside them. Inlining in SDKs, parsers, the commands and the console would add over 2 MB.
 ARG VERSION
 ARG TARGETARCH
 RUN if [ -z "$VERSION" ] && [ -d .git ]; then mkdir -p .git/objects .git/refs; VERSION=$(git rev-parse --short=8 HEAD); fi; \
     CGO_ENABLED=0 GOARCH=$TARGETARCH go build -trimpath -buildvcs=false \
-      $(printf ' -gcflags=github.com/%s/...=-l' aws Azure AzureAD bufbuild minio pelletier spf13) \
+      $(printf ' -gcflags=github.com/%s/...=-l' apache aws Azure AzureAD bufbuild minio pelletier spf13) \
+      $(printf ' -gcflags=%s/...=-l' cloud.google.com go.opentelemetry.io) \
+      $(printf ' -gcflags=google.golang.org/%s/...=-l' api grpc) \
+      $(printf ' -gcflags=varve/%s/...=-l' console internal/admin internal/cli) \
       -ldflags "-s -w -X main.version=$VERSION" -o /varve ./cmd/varve
 RUN GOARCH=$TARGETARCH bash deploy/packages/notices.sh ./cmd/varve > /THIRD_PARTY_NOTICES
 
