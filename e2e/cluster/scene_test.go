@@ -88,6 +88,9 @@ var needsIdleCPU = map[string]bool{
 
 	// Its recovery takes over a hundred round trips in a row, through proxies that share this process with the loads.
 	"TestPostgresForgets": true,
+
+	// Its delay uses up much of the 2 s in which a broker has to connect to Postgres. Starvation would use up the rest.
+	"TestPostgresSlow": true,
 }
 
 // stage is a cluster without topics.
