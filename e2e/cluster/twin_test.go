@@ -5,9 +5,12 @@ package cluster
 import (
 	"errors"
 	"fmt"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -27,7 +30,13 @@ func TestTwins(t *testing.T) {
 	// what the first one says when it is replaced, and when it comes back: its twin has gone on
 	s.excused = []string{"another process is registered as this broker", staleDisk}
 	s.perform(func(int) {
-		id, led := s.aLeader()
+		id, _ := s.aLeader()
+		awaitNextGeneration(t, s.LogDir(id))
+		led := s.leaders()[id]
+		if len(led) == 0 {
+			t.Fatalf("broker %d has lost its leaderships without a fault", id)
+		}
+
 		t.Logf("broker %d, which leads %v, gets a twin", id, led)
 		s.history.Mark()
 		first := connect(t, s.Broker(id).Addr)
@@ -81,4 +90,25 @@ func leadsNothing(t *testing.T, cl *kgo.Client, led []int32) error {
 			answers[i].Partition, answers[i].ErrorCode, answers[i].LeaderEpoch)
 	}
 	return nil
+}
+
+// awaitNextGeneration returns when a log directory has just begun a generation, which lasts 20 to 60 s. If one ended
+// between the copy and the twin's registration, the twin would have an older copy of the disk, and be refused.
+func awaitNextGeneration(t *testing.T, logDir string) {
+	t.Helper()
+	read := func() string {
+		text, err := os.ReadFile(filepath.Join(logDir, "varve-generation"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		return string(text)
+	}
+
+	before := read()
+	testcluster.Eventually(t, time.Minute+wait, func() error {
+		if read() == before {
+			return fmt.Errorf("%s is still in generation %s", logDir, before)
+		}
+		return nil
+	})
 }
