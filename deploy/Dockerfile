@@ -26,7 +26,8 @@ ARG TARGETARCH
 RUN if [ -z "$VERSION" ] && [ -d .git ]; then mkdir -p .git/objects .git/refs; VERSION=$(git rev-parse --short=8 HEAD); fi; \
     CGO_ENABLED=0 GOARCH=$TARGETARCH go build -trimpath -buildvcs=false \
       $(printf ' -gcflags=github.com/%s/...=-l' apache aws Azure AzureAD bufbuild minio pelletier spf13) \
-      $(printf ' -gcflags=%s/...=-l' cloud.google.com go.opentelemetry.io) \
+      $(printf ' -gcflags=github.com/%s/...=-l' golang-migrate google/s2a-go googleapis lib/pq) \
+      $(printf ' -gcflags=%s/...=-l' cloud.google.com go.opentelemetry.io go.yaml.in) \
       $(printf ' -gcflags=google.golang.org/%s/...=-l' api grpc) \
       $(printf ' -gcflags=varve/%s/...=-l' console internal/admin internal/cli) \
       -ldflags "-s -w -X main.version=$VERSION" -o /varve ./cmd/varve
