@@ -125,20 +125,6 @@ func (s *pathScene) startTraffic(path, fallback string) {
 	s.awaitAcks("at first")
 }
 
-// awaitBackup waits for a backup that begins after the call.
-func (s *pathScene) awaitBackup() {
-	s.t.Helper()
-	began := float64(time.Now().UnixMilli()) / 1000
-	testcluster.Eventually(s.t, wait, func() error {
-		for _, b := range s.Brokers() {
-			if b.Metric(s.t, "varve_backup_timestamp_seconds") > began {
-				return nil
-			}
-		}
-		return errors.New("no new backup")
-	})
-}
-
 // says waits until a command prints a pattern, whatever its status.
 func (s *pathScene) says(line, pattern string) {
 	s.t.Helper()
@@ -333,7 +319,7 @@ func TestAcknowledgedRecordsOutliveAllDisks(t *testing.T) {
 		for _, andPostgres := range []bool{false, true} {
 			t.Run(fmt.Sprint(brokers, andPostgres), func(t *testing.T) {
 				s := stagePath(t, brokers)
-				s.awaitBackup() // the first may know only one broker, and a restore gives no replicas to others
+				s.AwaitBackup(s.t) // the first may know only one broker, and a restore gives no replicas to others
 				s.startTraffic("bucket", "none")
 				s.says("cluster status", "backup +ok")
 				s.pass(time.Duration(1000+s.random.IntN(1000)) * time.Millisecond)

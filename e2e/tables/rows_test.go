@@ -52,6 +52,8 @@ func TestSameRowsAsAConsumer(t *testing.T) {
 	}
 	s.compare("after schema changes and killed brokers", 5*30)
 
+	// With an older backup the restore could not tell that the last transaction is whole.
+	s.AwaitBackup(t)
 	beforeErasure := time.Now().UTC().Format(time.RFC3339Nano)
 	s.erase("customer-7")
 	s.compare("after an erasure", 5*27)
