@@ -15,15 +15,15 @@ import (
 )
 
 // CopyAdvice is the remedy for a copy of the database whose original still has brokers.
-const CopyAdvice = "set varve.metadata.url back. To move Postgres, stop all brokers, dump the original, load that " +
-	"dump into an empty database, and start the brokers"
+const CopyAdvice = "set varve.metadata.url as the running brokers have it. To move Postgres, stop all brokers, " +
+	"dump the original, load that dump into an empty database, and start the brokers"
 
 // CopyPage is the page of the manual that says how to move Postgres.
 const CopyPage = "docs/maintain.md#move-or-upgrade-postgres"
 
 // Why a broker waits on a copy.
 const (
-	waitCopy = "the metadata database is a copy, and brokers of this cluster still run with the original: " +
+	waitCopy = "the metadata database is a copy or was left behind, and brokers of this cluster run with another: " +
 		CopyAdvice + " (" + CopyPage + ")"
 	waitLastStop = "the metadata database is a copy, and the original's brokers may still be writing to the bucket: " +
 		"this broker starts when they have been silent for varve.shutdown.timeout.ms. What has changed since the " +

@@ -62,7 +62,7 @@ func judgeCopy(found liveness.Finding, err error) []Diagnosis {
 		f.Found = "unknown whether the brokers use another database: " + textfmt.OneLine(err)
 		f.Do = "check that all brokers have the same varve.metadata.url"
 	case found.Sign != "":
-		f.Found = "this database is a copy, and the cluster runs with the original: " + found.Sign
+		f.Found = "this database is a copy or was left behind, and the cluster runs with another: " + found.Sign
 		f.Do = preflight.CopyAdvice
 	default:
 		return nil

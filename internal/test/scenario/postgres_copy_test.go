@@ -14,7 +14,7 @@ import (
 	"varve/internal/test/testpg"
 )
 
-const waitsOnCopy = "still run with the original"
+const waitsOnCopy = "brokers of this cluster run with another"
 
 // startOnCopy starts one more broker with the settings in a file, but with another database and an empty disk. It does
 // not wait for it.
