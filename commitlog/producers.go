@@ -55,6 +55,10 @@ func (p *producer) push(b batchMeta) {
 	p.n++
 }
 
+func (p *producer) isInOpenTxn(b batchMeta) bool {
+	return p.txnStart >= 0 && b.lastOffset >= p.txnStart
+}
+
 func (p *producer) setEpoch(epoch int16) {
 	if p.epoch != epoch {
 		p.epoch = epoch
@@ -88,6 +92,12 @@ func (s *producers) duplicate(b record.Batch) (batchMeta, bool) {
 		return batchMeta{}, false
 	}
 	for _, m := range p.batches[:p.n] {
+		// No client waits for a batch of a transaction that has ended. But a Postgres that has lost
+		// commits gives an epoch out twice, and the new producer's batch would be acknowledged
+		// without being written. As no duplicate, it is refused for its sequence.
+		if b.Transactional() && !p.isInOpenTxn(m) {
+			continue
+		}
 		if m.lastSequence == b.LastSequence() && record.SubSequence(m.lastSequence, m.offsetDelta) == b.BaseSequence() {
 			return m, true
 		}

@@ -117,6 +117,37 @@ func TestFiveBatchesAreRemembered(t *testing.T) {
 	}
 }
 
+func TestOnlyAnOpenTransactionHasDuplicates(t *testing.T) {
+	t.Parallel()
+	d := openDir(t, t.TempDir(), DirOptions{NodeID: 1})
+	l := openLog(t, d, "topic-0", DefaultConfig())
+	batch := func(sequence int32) record.Batch {
+		return producerBatch{id: 1, sequence: sequence, n: 1, transactional: true}.build()
+	}
+	wantDuplicate := func(sequence int32, offset int64) {
+		t.Helper()
+		if a := mustAppend(t, l, batch(sequence), 0); !a.Duplicate || a.BaseOffset != offset {
+			t.Errorf("sequence %d again: %+v, want a duplicate at offset %d", sequence, a, offset)
+		}
+	}
+	wantRefusal := func(sequence int32) {
+		t.Helper()
+		if a, err := l.Append(batch(sequence), 0, time.Now()); !errors.Is(err, kerr.OutOfOrderSequenceNumber) {
+			t.Errorf("sequence %d after its transaction: %+v, %v", sequence, a, err)
+		}
+	}
+
+	mustAppend(t, l, batch(0), 0)
+	wantDuplicate(0, 0)
+
+	mustAppend(t, l, marker(1, 0, true, 1), 0)
+	wantRefusal(0)
+
+	mustAppend(t, l, batch(1), 0)
+	wantRefusal(0)
+	wantDuplicate(1, 2)
+}
+
 func TestProducersExpire(t *testing.T) {
 	d := openDir(t, t.TempDir(), DirOptions{NodeID: 1})
 	l := openLog(t, d, "topic-0", DefaultConfig())

@@ -71,6 +71,9 @@ func (s *Server) authorizeProducer(r *request) error {
 // initTransactions gives a transactional id to the client.
 func (s *Server) initTransactions(ctx context.Context, req *kmsg.InitProducerIDRequest,
 	resp *kmsg.InitProducerIDResponse) reply {
+	// With an id from before, the transactional id would get yet another one next time.
+	s.producerIDs.dropBelow(s.cfg.Image().FirstProducerID())
+
 	producer, refusal := s.cfg.Transactions.Initialize(ctx, txn.Initialization{
 		ID:      *req.TransactionalID,
 		Timeout: time.Duration(req.TransactionTimeoutMillis) * time.Millisecond,

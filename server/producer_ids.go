@@ -75,6 +75,18 @@ func (p *producerIDs) pop() (id int64, ok, low bool) {
 	return id, true, p.mu.spare.size == 0 && b.end-b.next < b.size/2
 }
 
+// dropBelow discards the blocks with ids below first.
+func (p *producerIDs) dropBelow(first int64) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+
+	for _, b := range []*idBlock{&p.mu.block, &p.mu.spare} {
+		if b.next < first {
+			*b = idBlock{}
+		}
+	}
+}
+
 // refillLocked fetches the spare block, unless there is one. REQUIRES: fetch.
 func (p *producerIDs) refillLocked(ctx context.Context) error {
 	p.mu.Lock()

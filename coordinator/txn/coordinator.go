@@ -167,7 +167,8 @@ func (c *Coordinator) Initialize(ctx context.Context, i Initialization) (metadat
 	}
 
 	reply := coordinator.NewReply[metadata.Producer]()
-	c.shell.Send(i.ID, initialize{reply: reply, timeout: i.Timeout, known: i.Known, freshID: fresh}, reply)
+	c.shell.Send(i.ID, initialize{reply: reply, timeout: i.Timeout, known: i.Known, freshID: fresh,
+		firstID: c.cfg.Image().FirstProducerID()}, reply)
 	return producerOr(reply.Wait(ctx))
 }
 

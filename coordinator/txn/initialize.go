@@ -1,11 +1,13 @@
 package txn
 
 import (
+	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"varve/coordinator"
+	"varve/internal/replication/txnrow"
 	"varve/metadata"
 )
 
@@ -22,6 +24,9 @@ type initialize struct {
 	// freshID is a producer id that nobody has. It is used if epochs have run out, and for a
 	// transactional id that has had no producer yet.
 	freshID int64
+
+	// firstID is metadata.Image.FirstProducerID.
+	firstID int64
 }
 
 func (e initialize) refuse(t *transaction, err *kerr.Error) {
@@ -49,8 +54,16 @@ func (e initialize) applyTo(t *transaction, at coordinator.Moment) {
 // takeOver makes the client the producer of the id. The same write ends its predecessor and aborts
 // the running transaction.
 func (e initialize) takeOver(t *transaction, at coordinator.Moment) {
+	predecessor := t.row.Producer
 	var abort *metadata.Decision
-	if t.running {
+	switch {
+	case e.mayLackEpochs(t):
+		// A log would refuse an epoch below its own, and take the first batches of its own for duplicates. So all
+		// epochs of the id end, with whatever is open in them.
+		predecessor.Epoch = lastEpoch
+		abort = &metadata.Decision{Producer: txnrow.FencingMarker(predecessor), Fences: true,
+			Left: slices.Clone(t.row.Participants)}
+	case t.running:
 		abort = t.abortDecision()
 	}
 	row := t.nextAfter(abort)
@@ -71,7 +84,7 @@ func (e initialize) takeOver(t *transaction, at coordinator.Moment) {
 	if e.known == t.row.Producer {
 		row.Previous = e.known
 	}
-	row.Producer = successor(t.row.Producer, e.freshID)
+	row.Producer = successor(predecessor, e.freshID)
 	row.Timeout = e.timeout
 	row.Outcome = metadata.NoTransaction
 
@@ -82,6 +95,12 @@ func (e initialize) takeOver(t *transaction, at coordinator.Moment) {
 			handOver{e, t.row.Producer}.applyTo(t, at)
 		},
 	}, verdict)
+}
+
+// mayLackEpochs returns true if Postgres may have forgotten later epochs of the row's producer.
+func (e initialize) mayLackEpochs(t *transaction) bool {
+	p := t.row.Producer
+	return p.ID >= 0 && p.ID < e.firstID && p.Epoch <= lastEpoch
 }
 
 // handOver tells the client which producer it has become, once all markers are written. Until a

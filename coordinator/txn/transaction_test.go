@@ -527,6 +527,30 @@ func TestRefusedTimeout(t *testing.T) {
 	}
 }
 
+// TestForgottenEpochs: a producer id from before Postgres has lost commits is replaced, once. Its last marker ends
+// every epoch in every participant, also if no transaction is known to run.
+func TestForgottenEpochs(t *testing.T) {
+	t.Parallel()
+	s := newStage(t)
+	old := s.initialize(noID).value
+	s.add(declared, old, p0, p1)
+	s.finish(old, true, false)
+	s.takeMarkers()
+	s.delivered = nil
+
+	takeOver := func(freshID int64) metadata.Producer {
+		reply := coordinator.NewReply[metadata.Producer]()
+		s.send(initialize{reply: reply, timeout: time.Minute, known: noID, freshID: freshID, firstID: 100})
+		s.send(tick{})
+		s.takeMarkers()
+		return heard(reply).value
+	}
+	want(t, "the first successor", takeOver(100), metadata.Producer{ID: 100})
+	want(t, "markers", s.delivered, []metadata.Decision{{Producer: metadata.Producer{ID: old.ID, Epoch: lastEpoch + 1},
+		Fences: true, Left: []metadata.TopicPartition{p0, p1}}})
+	want(t, "the second successor", takeOver(101), metadata.Producer{ID: 100, Epoch: 1})
+}
+
 // TestEpochsRunOut: after the last epoch the producer goes on with another id.
 func TestEpochsRunOut(t *testing.T) {
 	s := newStage(t)

@@ -131,6 +131,8 @@ func brokerResources(im *metadata.Image) resources {
 			name = "draining brokers"
 		case id == unwritable.StoreID, id == brokerlogin.StoreID, id == image.UncomparedID:
 			continue // it ends with the brokers' processes
+		case id == metadata.ProducerIDsID:
+			continue // a restore raises it
 		case id < 0 && settings[feature.Name] != "":
 			name = "feature level"
 		}

@@ -67,6 +67,11 @@ func raiseAll(ctx context.Context, tx pgx.Tx, floor, by int32) error {
 	// at most, in microseconds.
 	b.Queue(`UPDATE producer_id_block
 		SET next = greatest(next, extract(epoch FROM clock_timestamp())::bigint * 1000000) + 3600000000`)
+
+	// Raising the epochs of producers would fence those that run. Their successors get new ids instead.
+	b.Queue(`INSERT INTO broker_config (broker_id, name, value) SELECT $1, $2, next::text FROM producer_id_block
+		ON CONFLICT (broker_id, name) DO UPDATE SET value = excluded.value`,
+		int32(metadata.ProducerIDsID), metadata.FirstProducerIDName)
 	if err := tx.SendBatch(ctx, &b).Close(); err != nil {
 		return err
 	}
