@@ -14,6 +14,7 @@ import (
 	"varve/internal/test/testenv"
 	"varve/internal/test/testfault"
 	"varve/internal/test/testpg"
+	"varve/metadata"
 )
 
 const (
@@ -110,7 +111,10 @@ func allRows(t *testing.T, c *testfault.Cluster) []string {
 		selects = append(selects, fmt.Sprintf(`SELECT '%s ' || (to_jsonb(r) - '{%s}'::text[])::text FROM %[1]q AS r`,
 			table, ofOneRun[table]))
 	}
-	return testpg.Value[[]string](t, c.SQL, `SELECT array_agg(line ORDER BY line) FROM (`+
+
+	// The first producer id is taken from the clock, too.
+	const masked = `regexp_replace(line, '("` + metadata.FirstProducerIDName + `", "value": )"\d+"', '\1"..."')`
+	return testpg.Value[[]string](t, c.SQL, `SELECT array_agg(`+masked+` ORDER BY line) FROM (`+
 		strings.Join(selects, " UNION ALL ")+`) AS lines (line)`)
 }
 
