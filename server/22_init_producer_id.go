@@ -9,6 +9,7 @@ import (
 
 	"varve/coordinator/txn"
 	"varve/internal/protocol"
+	"varve/internal/replication/txnrow"
 )
 
 var _ = register(api{key: kmsg.InitProducerID, asks: true, min: 0, max: 5,
@@ -72,7 +73,7 @@ func (s *Server) authorizeProducer(r *request) error {
 func (s *Server) initTransactions(ctx context.Context, req *kmsg.InitProducerIDRequest,
 	resp *kmsg.InitProducerIDResponse) reply {
 	// With an id from before, the transactional id would get yet another one next time.
-	s.producerIDs.dropBelow(s.cfg.Image().FirstProducerID())
+	s.producerIDs.dropBelow(txnrow.FirstProducerID(s.cfg.Image()))
 
 	producer, refusal := s.cfg.Transactions.Initialize(ctx, txn.Initialization{
 		ID:      *req.TransactionalID,

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"varve/coordinator"
+	"varve/internal/replication/txnrow"
 	"varve/metadata"
 )
 
@@ -168,7 +169,7 @@ func (c *Coordinator) Initialize(ctx context.Context, i Initialization) (metadat
 
 	reply := coordinator.NewReply[metadata.Producer]()
 	c.shell.Send(i.ID, initialize{reply: reply, timeout: i.Timeout, known: i.Known, freshID: fresh,
-		firstID: c.cfg.Image().FirstProducerID()}, reply)
+		firstID: txnrow.FirstProducerID(c.cfg.Image())}, reply)
 	return producerOr(reply.Wait(ctx))
 }
 

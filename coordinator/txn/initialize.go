@@ -25,7 +25,7 @@ type initialize struct {
 	// transactional id that has had no producer yet.
 	freshID int64
 
-	// firstID is metadata.Image.FirstProducerID.
+	// firstID is txnrow.FirstProducerID.
 	firstID int64
 }
 

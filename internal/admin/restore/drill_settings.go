@@ -14,6 +14,7 @@ import (
 	"varve/internal/cluster/mirrorstate"
 	"varve/internal/cluster/unwritable"
 	"varve/internal/config/feature"
+	"varve/internal/replication/txnrow"
 	"varve/internal/store/image"
 	"varve/metadata"
 	"varve/security"
@@ -131,7 +132,7 @@ func brokerResources(im *metadata.Image) resources {
 			name = "draining brokers"
 		case id == unwritable.StoreID, id == brokerlogin.StoreID, id == image.UncomparedID:
 			continue // it ends with the brokers' processes
-		case id == metadata.ProducerIDsID:
+		case id == txnrow.StoreID:
 			continue // a restore raises it
 		case id < 0 && settings[feature.Name] != "":
 			name = "feature level"

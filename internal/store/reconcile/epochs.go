@@ -6,6 +6,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"varve/internal/replication/txnrow"
 	"varve/internal/store/cluster"
 	"varve/internal/store/db"
 	"varve/metadata"
@@ -71,7 +72,7 @@ func raiseAll(ctx context.Context, tx pgx.Tx, floor, by int32) error {
 	// Raising the epochs of producers would fence those that run. Their successors get new ids instead.
 	b.Queue(`INSERT INTO broker_config (broker_id, name, value) SELECT $1, $2, next::text FROM producer_id_block
 		ON CONFLICT (broker_id, name) DO UPDATE SET value = excluded.value`,
-		int32(metadata.ProducerIDsID), metadata.FirstProducerIDName)
+		int32(txnrow.StoreID), txnrow.FirstProducerIDName)
 	if err := tx.SendBatch(ctx, &b).Close(); err != nil {
 		return err
 	}

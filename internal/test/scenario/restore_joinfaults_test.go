@@ -10,11 +10,11 @@ import (
 	"time"
 
 	"varve/backup"
+	"varve/internal/replication/txnrow"
 	"varve/internal/store/postgres"
 	"varve/internal/test/testenv"
 	"varve/internal/test/testfault"
 	"varve/internal/test/testpg"
-	"varve/metadata"
 )
 
 const (
@@ -113,7 +113,7 @@ func allRows(t *testing.T, c *testfault.Cluster) []string {
 	}
 
 	// The first producer id is taken from the clock, too.
-	const masked = `regexp_replace(line, '("` + metadata.FirstProducerIDName + `", "value": )"\d+"', '\1"..."')`
+	const masked = `regexp_replace(line, '("` + txnrow.FirstProducerIDName + `", "value": )"\d+"', '\1"..."')`
 	return testpg.Value[[]string](t, c.SQL, `SELECT array_agg(`+masked+` ORDER BY line) FROM (`+
 		strings.Join(selects, " UNION ALL ")+`) AS lines (line)`)
 }
