@@ -288,13 +288,28 @@ func (c *contender) cleanUp() error {
 	if err := c.step("describe", err); err != nil {
 		return err
 	}
+
+	// The client's producers still ask for the topic's metadata, which may create another one of that name.
+	var deleted kadm.TopicID
+	err = testwait.Retry(patience, retryPause, func() error {
+		topics, err := kadm.NewClient(c.helper).ListTopics(context.Background(), c.name)
+		deleted = topics[c.name].ID
+		if err == nil && deleted == (kadm.TopicID{}) {
+			err = errors.New("delete: the topic has no id")
+		}
+		return err
+	})
+	if err != nil {
+		return err
+	}
+
 	_, err = c.do("delete " + c.name)
 	if err := c.step("delete", err); err != nil || !c.can("delete") {
 		return err
 	}
 	return testwait.Retry(patience, retryPause, func() error {
 		topics, err := kadm.NewClient(c.helper).ListTopics(context.Background(), c.name)
-		if err == nil && topics.Has(c.name) {
+		if err == nil && topics[c.name].ID == deleted {
 			err = errors.New("delete: the topic is still there")
 		}
 		return err
