@@ -15,9 +15,9 @@ import (
 	"varve/internal/test/testpg"
 )
 
-// sequencesPerCore leaves CPU time for each sequence's Postgres and up to five brokers. With twice as many on slow
+// sequencesPerCore leaves CPU time for each sequence's Postgres, its clients and up to five brokers. With three on slow
 // cores, logins to Postgres time out in sequences that have no fault.
-const sequencesPerCore = 3
+const sequencesPerCore = 2
 
 var (
 	sequences  = flag.Int("sequences", 0, "how many sequences run (default 10 of each kind, in CI 5 in all)")
