@@ -3,6 +3,7 @@ package scenario
 import (
 	"context"
 	"errors"
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -151,12 +152,19 @@ func TestAnArchiveGoesOnBehindItsSourcesCompaction(t *testing.T) {
 
 	r.says("mirror resume prod", "")
 	status := r.awaitStatus(false, `following 0 .*lost some of the offsets \d+ to \d+ \(compacted at the source`)
-	records, err := r.read("prices", true)
-	check(t, err)
-	if got := strings.Join(records[0], " "); !strings.HasPrefix(got, "1:a=2 2:b=1 6:t=2 ") ||
-		!strings.HasSuffix(got, "last=1") {
-		t.Errorf("the archive has %s", got)
-	}
+
+	// The loss is stored before the append, and the lag beside it may be that of the report before the pause.
+	r.await(func() error {
+		records, err := r.read("prices", true)
+		if err != nil {
+			return err
+		}
+		got := strings.Join(records[0], " ")
+		if !strings.HasPrefix(got, "1:a=2 2:b=1 6:t=2 ") || !strings.HasSuffix(got, "last=1") {
+			return fmt.Errorf("the archive has %s", got)
+		}
+		return nil
+	})
 	r.followAdvice(status, "tier accept-loss")
 
 	refusal := r.refuses(promoteAtOnce+"prices", "tombstones of topic prices")
