@@ -53,7 +53,7 @@ func TestAStopWithoutItsBackupFails(t *testing.T) {
 		return nil
 	}}.NewStore()
 	c := testcluster.New(t, inprocess.Run(), testcluster.MockBucket(store),
-		testcluster.Set("varve.shutdown.timeout.ms", "4000"))
+		testcluster.Set("varve.shutdown.timeout.ms", "10000")) // the least that leaves the default time for closing
 
 	refuses.Store(true)
 	err := c.Broker(1).TryStop()
