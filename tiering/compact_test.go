@@ -354,7 +354,11 @@ func TestCompactionWaitsUntilARestoreWouldKeepACommit(t *testing.T) {
 	must(t, err)
 	s.uploadAll()
 
-	must(t, s.store.ReportTail(t.Context(), 1, metadata.TailReport{TailLag: metadata.TailLag{Age: time.Minute}}))
+	// A pass reads the time before the reports. One that follows the upload closely may thus count as older than it.
+	testpg.Exec(t, s.database, `UPDATE remote_segment SET changed_at = changed_at - interval '1 hour'`)
+	s.tier.ForgetRows(s.partition.Key())
+
+	must(t, s.store.ReportTail(t.Context(), 1, metadata.TailReport{TailLag: metadata.TailLag{Age: 2 * time.Hour}}))
 	s.compact()
 	s.want("a=1", "a=2")
 
