@@ -75,6 +75,48 @@ func (c *commitSearch) scan(s *segment, from, to int64) error {
 	return h.err
 }
 
+// HasCommitAt reports whether the local log has a commit marker of a producer with exactly this timestamp, in ms.
+// Damaged bytes count as no marker.
+func (l *Log) HasCommitAt(producerID, timestamp int64) (bool, error) {
+	for _, s := range slices.Backward(l.view.Load().segments) {
+		if s.maxTs.Load() < timestamp {
+			continue
+		}
+		found, err := s.hasCommitAt(producerID, timestamp)
+		if _, damaged := errors.AsType[*CorruptionError](err); damaged {
+			continue // no retry would read more
+		}
+		if found || err != nil {
+			return found, err
+		}
+	}
+	return false, nil
+}
+
+func (s *segment) hasCommitAt(producerID, timestamp int64) (bool, error) {
+	from, err := s.timeFloor(timestamp)
+	if err != nil {
+		return false, err
+	}
+	pos, err := s.floor(from)
+	if err != nil {
+		return false, err
+	}
+
+	h := headerScan{s: s, pos: pos, end: s.size()}
+	defer h.close()
+	for h.next() {
+		if b := h.batch; !b.Control() || b.ProducerID() != producerID || b.MaxTimestamp() != timestamp {
+			continue
+		}
+		marker, isMarker, err := s.markerAt(h.at, h.batch.Size())
+		if err != nil || isMarker && marker.Commit {
+			return err == nil, err
+		}
+	}
+	return false, h.err
+}
+
 // epochOf returns the latest epoch of a producer, unless it is unknown or has expired.
 func (s *producers) epochOf(id int64) (epoch int16, known bool) {
 	s.mu.Lock()

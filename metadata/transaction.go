@@ -68,6 +68,9 @@ type Decision struct {
 	// Restored is set if the decision comes from a backup: then Left is as of that time, and later
 	// transactions may have followed.
 	Restored time.Time `json:",omitzero"`
+	// Time is the timestamp of the markers of a commit that does not fence, in ms; zero: unknown. Nothing else in a log
+	// tells them from those of other transactions of the epoch.
+	Time int64 `json:",omitzero"`
 }
 
 // An OffsetVerdict decides what becomes of the offsets that producers of an id and up to an epoch

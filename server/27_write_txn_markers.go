@@ -132,12 +132,16 @@ func (s *Server) writeMarkers(ctx context.Context, req *kmsg.WriteTxnMarkersRequ
 				})
 			}
 		}
-		if at, commit, ok := commits.Split(protocol.Commit.Get(&m.UnknownTags)); ok {
+
+		at, commit, isDescribed := commits.Split(protocol.Commit.Get(&m.UnknownTags))
+		if isDescribed {
 			s.queueCommit(commit, markers[first:])
-			if s.now().Sub(at).Abs() < time.Minute { // retention and the expiry of producers go by it
-				for i := first; i < len(markers); i++ {
-					markers[i].Time = at
-				}
+		} else {
+			at = markerTime(&m.UnknownTags)
+		}
+		if s.now().Sub(at).Abs() < time.Minute { // retention and the expiry of producers go by it
+			for i := first; i < len(markers); i++ {
+				markers[i].Time = at
 			}
 		}
 	}
@@ -152,6 +156,15 @@ func (s *Server) writeMarkers(ctx context.Context, req *kmsg.WriteTxnMarkersRequ
 		*codes[i] = s.code(err)
 	}
 	return resp
+}
+
+// markerTime returns the field protocol.MarkerTime, or the zero time.
+func markerTime(tags *kmsg.Tags) time.Time {
+	var ms int64
+	if !protocol.MarkerTime.In(tags) || protocol.MarkerTime.GetJSON(tags, &ms) != nil {
+		return time.Time{}
+	}
+	return time.UnixMilli(ms)
 }
 
 // queueCommit has the record of a transaction shipped, whose markers are about to be appended.

@@ -9,6 +9,7 @@ import (
 
 	"varve/commitlog"
 	"varve/coordinator/txn"
+	"varve/internal/protocol"
 	"varve/metadata"
 )
 
@@ -51,5 +52,32 @@ func TestAStuckMarkerHoldsUpNobodyForLong(t *testing.T) {
 	eventually(t, "the marker is on all replicas", func() bool { return order(2) == 0 })
 	if end := m.leader(topic, 0).Log().End(); end != 3 {
 		t.Errorf("the log has %d records, want one and two markers", end)
+	}
+}
+
+// TestAMarkerHasTheTimeOfItsDecision: unless that is far from the leader's time, which retention goes by.
+func TestAMarkerHasTheTimeOfItsDecision(t *testing.T) {
+	t.Parallel()
+	m := newMiniature(t, 1, nil)
+	topic := m.create("wire", 1, nil, 1)
+	log := m.leader(topic, 0).Log()
+	p := dial(t, m.addr(1))
+	for ahead, want := range map[time.Duration]bool{30 * time.Second: true, time.Hour: false} {
+		at := time.Now().Add(ahead).UnixMilli()
+		marker := kmsg.NewWriteTxnMarkersRequestMarker()
+		marker.ProducerID = 7
+		marker.Committed = true
+		marker.Topics = []kmsg.WriteTxnMarkersRequestMarkerTopic{{Topic: "wire", Partitions: []int32{0}}}
+		if err := protocol.MarkerTime.SetJSON(&marker.UnknownTags, at); err != nil {
+			t.Fatal(err)
+		}
+		req := kmsg.NewPtrWriteTxnMarkersRequest()
+		req.Markers = append(req.Markers, marker)
+		resp := ask[*kmsg.WriteTxnMarkersResponse](p, req, 1)
+		checkCode(t, "the marker", resp.Markers[0].Topics[0].Partitions[0].ErrorCode, nil, nil)
+
+		if got, err := log.HasCommitAt(7, at); got != want || err != nil {
+			t.Errorf("a marker has a time that is %v ahead: %t, %v", ahead, got, err)
+		}
 	}
 }

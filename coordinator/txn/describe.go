@@ -1,6 +1,7 @@
 package txn
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"sync"
@@ -18,7 +19,7 @@ type completeStore interface {
 	SaveAndSettle(context.Context, []metadata.ShardTransactions) ([]error, map[string][]commits.Offset, error)
 }
 
-// save writes rows, and then lets other brokers know of the decisions among them.
+// save writes rows, and then lets other brokers know of the decisions and running transactions among them.
 func (c *Coordinator) save(ctx context.Context, shards []metadata.ShardTransactions) (refused []error, err error) {
 	if c.settling == nil || c.cfg.Now == nil || c.cfg.Image().CheckLevel(feature.CommitRecords) != nil {
 		return c.cfg.Store.SaveTransactions(ctx, shards)
@@ -28,10 +29,17 @@ func (c *Coordinator) save(ctx context.Context, shards []metadata.ShardTransacti
 	var decisions []commits.Decision
 	for i, s := range shards {
 		for _, w := range s.Writes {
-			if err == nil && refused[i] == nil && w.Offsets != nil {
+			if err != nil || refused[i] != nil || w.Delete {
+				continue
+			}
+			if w.Offsets != nil {
+				c.describer.add(w, moved[w.ID], time.Now(), at)
+			}
+
+			// A commit misses records if Postgres forgets a participant, or that the transaction has begun.
+			if w.Offsets != nil || !w.StartedAt.IsZero() {
 				decisions = append(decisions,
 					commits.Decision{ID: []byte(w.ID), Row: w.Transaction, Offsets: moved[w.ID]})
-				c.describer.add(w, moved[w.ID], time.Now(), at)
 			}
 		}
 	}
@@ -87,8 +95,9 @@ func (d *describer) add(w metadata.TransactionWrite, offsets []commits.Offset, n
 	if at.Before(p.last.At) {
 		at = p.last.At
 	}
+	timestamp := max(cmp.Or(decision.Time, now.UnixMilli()), p.last.Time+1)
 	p.last = commits.Commit{ID: kafkaerr.Shorten(w.ID), Producer: decision.Producer.ID, Previous: p.sent,
-		Time: max(now.UnixMilli(), p.last.Time+1), At: at.UTC(), Partitions: decision.Left, Offsets: offsets}
+		Time: timestamp, At: at.UTC(), Partitions: decision.Left, Offsets: offsets}
 	encoded := p.last.Encode()
 	for _, tp := range decision.Left {
 		p.encoded[markerPlace{decision.Producer.Epoch, tp}] = encoded

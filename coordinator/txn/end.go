@@ -157,6 +157,11 @@ func (e finish) outcome() metadata.Outcome {
 // decide writes the decision. When Postgres has it, nothing undoes it any more.
 func (e finish) decide(t *transaction, at coordinator.Moment) {
 	decision := t.decision(e.commit, e.renews)
+	if e.commit && !e.renews {
+		t.commitTime = max(at.Now.UnixMilli(), t.commitTime+1)
+		decision.Time = t.commitTime
+	}
+
 	row := t.nextAfter(decision)
 	row.Outcome = e.outcome()
 	row.Previous = noProducer

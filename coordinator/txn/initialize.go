@@ -99,8 +99,7 @@ func (e initialize) takeOver(t *transaction, at coordinator.Moment) {
 
 // mayLackEpochs returns true if Postgres may have forgotten later epochs of the row's producer.
 func (e initialize) mayLackEpochs(t *transaction) bool {
-	p := t.row.Producer
-	return p.ID >= 0 && p.ID < e.firstID && p.Epoch <= lastEpoch
+	return txnrow.HasProducer(t.row) && t.row.Producer.ID < e.firstID
 }
 
 // handOver tells the client which producer it has become, once all markers are written. Until a

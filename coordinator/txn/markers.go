@@ -256,6 +256,8 @@ func markerRequest(image *metadata.Image, orders []order) *kmsg.WriteTxnMarkersR
 		NumberOrder(&m.UnknownTags, o.number)
 		if o.commit != nil {
 			protocol.Commit.Set(&m.UnknownTags, o.commit)
+		} else if o.decision.Time != 0 {
+			_ = protocol.MarkerTime.SetJSON(&m.UnknownTags, o.decision.Time) // a number cannot fail
 		}
 		req.Markers = append(req.Markers, m)
 	}

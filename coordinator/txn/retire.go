@@ -2,8 +2,8 @@ package txn
 
 import (
 	"slices"
-	"time"
 
+	"varve/internal/replication/txnrow"
 	"varve/metadata"
 )
 
@@ -16,7 +16,7 @@ import (
 // The Version stays, so that a later state wins which a broker remembers. A second call changes
 // nothing.
 func Retire(row metadata.Transaction) metadata.Transaction {
-	if row.Producer.ID < 0 || row.Producer.Epoch > lastEpoch {
+	if !txnrow.HasProducer(row) {
 		return row
 	}
 
@@ -26,16 +26,5 @@ func Retire(row metadata.Transaction) metadata.Transaction {
 			row.Decisions[i].Restored = row.ChangedAt
 		}
 	}
-
-	row.Producer.Epoch = lastEpoch + 1
-	row.Previous = noProducer
-	row.Outcome = metadata.Aborted
-	row.StartedAt = time.Time{}
-
-	// Earlier decisions reach their partitions first. These markers end what is open after that.
-	if len(row.Participants) > 0 {
-		abort := metadata.Decision{Producer: row.Producer, Fences: true, Left: slices.Clone(row.Participants)}
-		row.Decisions = append(slices.Clip(row.Decisions), abort)
-	}
-	return row
+	return txnrow.EndAllEpochs(row)
 }

@@ -102,6 +102,8 @@ type transaction struct {
 	// announced is false from a takeover until the machine has resent the markers of the decisions
 	// that the former coordinator left undelivered.
 	announced bool
+	// commitTime is the last Time that this machine has given a decision.
+	commitTime int64
 
 	writing     *change   // the write to Postgres that is under way, or nil
 	parked      []request // requests that wait until that write is done

@@ -213,7 +213,8 @@ func TestOneEpochAtAnotherCoordinator(t *testing.T) {
 			ordered := len(s.delivered)
 			want(t, "commit", s.finish(producer, true, false), outcome[metadata.Producer]{value: producer})
 			want(t, "decisions about it", s.delivered[ordered:],
-				[]metadata.Decision{{Producer: producer, Commit: true, Left: []metadata.TopicPartition{p0}}})
+				[]metadata.Decision{{Producer: producer, Commit: true, Left: []metadata.TopicPartition{p0},
+					Time: s.now.UnixMilli()}})
 		})
 	}
 }
@@ -704,7 +705,8 @@ func TestFlinkRestoresCheckpoint(t *testing.T) {
 		want(t, when, s.finish(producer, true, false), outcome[metadata.Producer]{value: producer})
 		s.takeMarkers()
 		want(t, when+": last marker", s.delivered[len(s.delivered)-1],
-			metadata.Decision{Producer: producer, Commit: true, Left: []metadata.TopicPartition{p0}})
+			metadata.Decision{Producer: producer, Commit: true, Left: []metadata.TopicPartition{p0},
+				Time: s.now.UnixMilli()})
 	}
 }
 

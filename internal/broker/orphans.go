@@ -8,6 +8,7 @@ import (
 
 	"varve/coordinator/txn"
 	"varve/internal/protocol/commitsearch"
+	"varve/internal/replication/txnrow"
 	"varve/metadata"
 )
 
@@ -23,6 +24,16 @@ func (b *broker) endOrphans(ctx context.Context, open []metadata.CutTransaction,
 		return err
 	}
 	for i := range open {
+		// The marker will be sent again, and must find nothing open.
+		isLater, err := b.followsDueCommit(rows, open[i])
+		if err != nil {
+			return err
+		}
+		if isLater {
+			open[i].Outcome = metadata.Aborted
+			continue
+		}
+
 		open[i].Outcome = txn.EndOrphan(rows, open[i], now.Add(-idle))
 		if open[i].Outcome == metadata.Aborted && txn.IsForgotten(rows, producers[i]) {
 			if open[i].Outcome, err = b.findCommit(ctx, open[i].Producer, idle); err != nil {
@@ -31,6 +42,20 @@ func (b *broker) endOrphans(ctx context.Context, open []metadata.CutTransaction,
 		}
 	}
 	return nil
+}
+
+// followsDueCommit reports whether the log already has a commit marker that rows list as missing. Then open is a later
+// transaction of the same epoch, which Postgres has forgotten.
+func (b *broker) followsDueCommit(rows []metadata.Transaction, open metadata.CutTransaction) (bool, error) {
+	timestamp := txnrow.DueCommitTime(rows, open)
+	if timestamp == 0 {
+		return false, nil
+	}
+	p, err := b.partitions.Partition(open.TopicPartition)
+	if err != nil {
+		return false, err
+	}
+	return p.Log().HasCommitAt(open.Producer.ID, timestamp)
 }
 
 // lookUpProducers gives each request the rows of all. In a takeover, many partitions ask for the same producers.

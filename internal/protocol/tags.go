@@ -59,6 +59,9 @@ const WantsBytes Tag = 0x76617287
 // BucketInSync is empty in a Metadata request, and has a JSON boolean in each partition of its response.
 const BucketInSync Tag = 0x76617288
 
+// MarkerTime has the timestamp of a marker without a Commit, in ms as JSON.
+const MarkerTime Tag = 0x76617289
+
 // Set adds the field to tags, which keep value.
 func (t Tag) Set(tags *kmsg.Tags, value []byte) { tags.Set(uint32(t), value) }
 

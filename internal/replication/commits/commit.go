@@ -38,7 +38,7 @@ type Offset struct {
 	At       time.Time `json:"at"` // as in its row
 }
 
-// A Decision is the row with which a transaction has ended, for a second broker to remember.
+// A Decision is the row of a transaction that has ended or is running, for a second broker to remember.
 type Decision struct {
 	ID      []byte // JSON would alter Row.ID unless it is UTF-8
 	Row     metadata.Transaction

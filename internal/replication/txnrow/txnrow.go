@@ -35,6 +35,19 @@ func ProvesCommit(row *metadata.Transaction, p metadata.Producer) bool {
 	return row.Previous == p && row.Outcome == metadata.Committed
 }
 
+// DueCommitTime returns the Time of the commit whose marker rows list as missing in the partition of open, and which
+// would end any transaction of its epoch. It is zero if there is none.
+func DueCommitTime(rows []metadata.Transaction, open metadata.CutTransaction) int64 {
+	for _, row := range rows {
+		for _, d := range row.Decisions {
+			if d.Time != 0 && d.Producer == open.Producer && slices.Contains(d.Left, open.TopicPartition) {
+				return d.Time
+			}
+		}
+	}
+	return 0
+}
+
 // MayRun reports whether the producer of row may have a transaction that is not decided. A client with an epoch for
 // each transaction begins one without a write, so its row always says so.
 func MayRun(row *metadata.Transaction) bool {
@@ -55,6 +68,25 @@ func EndEpoch(row metadata.Transaction) metadata.Transaction {
 	row.Previous = metadata.Producer{ID: -1, Epoch: -1}
 	if row.Producer.Epoch <= LastEpoch {
 		row.Previous = fenced
+	}
+	return row
+}
+
+// HasProducer reports whether a client may have the producer id and the epoch of row.
+func HasProducer(row metadata.Transaction) bool {
+	return row.Producer.ID >= 0 && row.Producer.Epoch <= LastEpoch
+}
+
+// EndAllEpochs returns row with its transaction aborted and its producer fenced for good, also in epochs that Postgres
+// has forgotten. REQUIRES: HasProducer.
+func EndAllEpochs(row metadata.Transaction) metadata.Transaction {
+	row.Producer.Epoch = LastEpoch
+	row = EndEpoch(row)
+
+	// Earlier decisions reach their partitions first. These markers end what is open after that.
+	if len(row.Participants) > 0 {
+		abort := metadata.Decision{Producer: row.Producer, Fences: true, Left: slices.Clone(row.Participants)}
+		row.Decisions = append(slices.Clip(row.Decisions), abort)
 	}
 	return row
 }

@@ -80,10 +80,15 @@ func (s *Store) Testify(ctx context.Context, t metadata.Testimony) (settled bool
 			}
 		}
 
+		replayed, err := r.takeReplayed(ctx, tx)
+		if err != nil {
+			return err
+		}
 		if err := s.recall(ctx, tx, r, said); err != nil {
 			return err
 		}
 		if t.Memory != nil && !t.Objects {
+			replayed = replayed || s.transactions.HasRun()
 			if err := s.transactions.Snapshot().Replay(ctx, tx, r.round.OpenedAt); err != nil {
 				return err
 			}
@@ -100,13 +105,31 @@ func (s *Store) Testify(ctx context.Context, t metadata.Testimony) (settled bool
 			r.known = t.Memory.History.ID
 		}
 		r.round = next
-		if err := r.save(ctx, tx); err != nil || !next.Over(r.now) {
-			return err
-		}
-		settled = true
-		return r.settleHistory(ctx, tx)
+		settled, err = s.endReport(ctx, tx, r, replayed)
+		return err
 	})
 	return settled && err == nil, err
+}
+
+// endReport saves r, and settles the history if the reconciliation is over. replayed says whether any broker has
+// written back what it remembers of transactions.
+func (s *Store) endReport(ctx context.Context, tx pgx.Tx, r History, replayed bool) (settled bool, err error) {
+	if err := r.save(ctx, tx); err != nil {
+		return false, err
+	}
+	if !r.round.Over(r.now) {
+		if replayed {
+			err = r.saveReplayed(ctx, tx)
+		}
+		return false, err
+	}
+
+	if !replayed && !r.hasAllTransactions() {
+		if err := s.fenceProducers(ctx, tx); err != nil {
+			return false, err
+		}
+	}
+	return true, r.settleHistory(ctx, tx)
 }
 
 // recall writes what the database has forgotten and t remembers.

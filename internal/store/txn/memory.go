@@ -200,6 +200,14 @@ func forget[K comparable, T any](of map[K]remembered[T], before time.Time) {
 	}
 }
 
+// HasRun reports whether this process has used a settled database. If not, m is empty because the process is new, and
+// not because nothing was written.
+func (m *Memory) HasRun() bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return !m.mu.tidied.IsZero() || !m.mu.since.IsZero()
+}
+
 // Snapshot is a part of a Memory.
 type Snapshot struct {
 	writes    []remembered[metadata.TransactionWrite]

@@ -80,6 +80,7 @@ var vocabulary = map[string]string{
 	"example":       "one of the things that the message speaks of",
 
 	"partitions": "how many partitions",
+	"producers":  "how many producers",
 	"topics":     "how many topics",
 	"groups":     "how many groups",
 	"offsets":    "how many committed offsets",
