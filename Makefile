@@ -20,13 +20,14 @@ CORE = ./internal/test/scenario ./server ./tiering ./coordinator/... ./commitlog
   ./fetch ./metadata ./membership ./tiering/internal/... ./tiering/cache ./tiering/file
 PACKAGES = ./...
 test: PACKAGES = $(CORE)
+test-others: PACKAGES = $(filter-out $(shell go list $(CORE)),$(shell go list $(ALL)))
 
 # What ./... stands for. The longest packages begin first, and so do those that mostly wait.
 ALL = ./internal/test/scenario ./tiering/s3 ./tiering/minio ./server ./tiering ./... ./testdata/flights
 SELECTED = $(patsubst ./...,$(ALL),$(PACKAGES))
 
 .NOTPARALLEL:
-.PHONY: run build packages help lint test test-all test-race test-long test-sql test-e2e test-bench fuzz
+.PHONY: run build packages help lint test test-others test-all test-race test-long test-sql test-e2e test-bench fuzz
 .PHONY: rules vet staticcheck golangci-lint apidiff model simulate simulate-mutants bench
 
 run: build ## build varve and start a broker for development
@@ -66,6 +67,9 @@ staticcheck:
 	go run honnef.co/go/tools/cmd/staticcheck@v0.8.2 ./...
 
 test: $(GOTESTSUM) ## the data path and a scenario of every feature; needs only Go. PACKAGES=./... for every package
+	$(GO_TEST) $(PARALLEL) -short $(SELECTED) $(FLAGS)
+
+test-others: $(GOTESTSUM) ## the packages that make test leaves out
 	$(GO_TEST) $(PARALLEL) -short $(SELECTED) $(FLAGS)
 
 test-all: ## everything, in parts; it continues after an interruption. PARTS="lint e2e-wire" for some, PARTS=--list
