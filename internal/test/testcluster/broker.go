@@ -111,6 +111,7 @@ func (b *Broker) Pause(t testing.TB) {
 	t.Helper()
 	b.signal(t, syscall.SIGSTOP)
 	b.paused = true
+	awaitStopped(t, b.Pid())
 }
 
 // Resume lets a paused broker go on.

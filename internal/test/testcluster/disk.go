@@ -5,8 +5,6 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
-	"path/filepath"
-	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -101,28 +99,4 @@ func (d *Disk) ComeBack(t testing.TB) {
 	if err := d.mount(); err != nil {
 		t.Fatal(err)
 	}
-}
-
-// Freeze stops a process and waits until each of its threads stands still, or waits for the disk.
-func Freeze(t testing.TB, pid int) {
-	t.Helper()
-	if err := syscall.Kill(pid, syscall.SIGSTOP); err != nil {
-		t.Fatal(err)
-	}
-
-	Eventually(t, patience, func() error {
-		threads, err := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/stat", pid))
-		if err != nil || len(threads) == 0 {
-			return fmt.Errorf("no threads: %v", err)
-		}
-
-		for _, path := range threads {
-			text, err := os.ReadFile(path)
-			// The state follows the name in brackets: T is stopped, D waits for the disk.
-			if err == nil && !strings.Contains(string(text), ") T ") && !strings.Contains(string(text), ") D ") {
-				return fmt.Errorf("a thread runs: %s", text)
-			}
-		}
-		return nil
-	})
 }
