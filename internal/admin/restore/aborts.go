@@ -24,6 +24,7 @@ type abortFinder struct {
 	// eachMarker is tiering.ReplayIndex.EachMarker.
 	eachMarker func(context.Context, *metadata.RemoteSegment, func(producer, at int64, isCommit bool)) (bool, error)
 	logs       map[metadata.TopicPartition]logEnd
+	backup     backupState
 	read       map[uuid.UUID]lastMarkers // by segment, which many producers may share
 }
 
@@ -36,8 +37,8 @@ type lastMarkers struct {
 // lagging is behind, without the partitions that lack only aborts. It reads segments only if behind finds some.
 func (f *abortFinder) lagging(ctx context.Context,
 	row metadata.Transaction) ([]metadata.TopicPartition, time.Time, error) {
-	partitions, until := behind(row, f.logs, nil)
-	byRowAlone, _ := behind(row, f.logs, row.Participants)
+	partitions, until := behind(row, f.logs, nil, f.backup)
+	byRowAlone, _ := behind(row, f.logs, row.Participants, f.backup)
 	if slices.Equal(partitions, byRowAlone) {
 		return partitions, until, nil
 	}
@@ -48,7 +49,7 @@ func (f *abortFinder) lagging(ctx context.Context,
 			since = at
 		}
 	}
-	since = since.Add(markerSpread)
+	since = since.Add(f.backup.spread(until))
 
 	var aborted []metadata.TopicPartition
 	for _, tp := range row.Participants {
@@ -61,7 +62,7 @@ func (f *abortFinder) lagging(ctx context.Context,
 		}
 	}
 
-	partitions, until = behind(row, f.logs, aborted)
+	partitions, until = behind(row, f.logs, aborted, f.backup)
 	return partitions, until, nil
 }
 

@@ -4,10 +4,12 @@ import (
 	"context"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/google/uuid"
 
 	"varve/commitlog"
+	"varve/internal/config/feature"
 	"varve/metadata"
 )
 
@@ -71,6 +73,57 @@ func TestALogThatLacksOnlyAbortsIsComplete(t *testing.T) {
 		}
 		if n := reads[rows[0].ID]; n != 1 {
 			t.Errorf("%s: the first segment was read %d times", name, n)
+		}
+	}
+}
+
+// Log b ends with a commit, and log a has further markers, a millisecond apart.
+func TestALogThatLacksACommitOfTheNextMillisecondIsNamed(t *testing.T) {
+	t.Parallel()
+	const producer, endOfB = 7, 1000
+	a, b := metadata.TopicPartition{Partition: 0}, metadata.TopicPartition{Partition: 1}
+
+	for name, test := range map[string]struct {
+		areCommits  []bool
+		bumpsEpochs bool
+		lacks       bool
+	}{
+		"none":                     {nil, false, false},
+		"a commit":                 {[]bool{true}, false, true},
+		"a commit with its epoch":  {[]bool{true}, true, true},
+		"an abort":                 {[]bool{false}, false, false},
+		"an abort with its epoch":  {[]bool{false}, true, false},
+		"a commit before an abort": {[]bool{true, false}, true, true},
+	} {
+		endsAfter := func(markers int) logEnd {
+			state := commitlog.ProducerInfo{ProducerID: producer, TxnStartOffset: -1,
+				LastTimestamp: endOfB + int64(markers)}
+			if test.bumpsEpochs {
+				state.Epoch, state.LastSequence = int16(1+markers), -1
+			}
+			return logEnd{producers: []commitlog.ProducerInfo{state}}
+		}
+		finder := &abortFinder{
+			newerThan: func(context.Context, metadata.TopicPartition, int64, int) ([]metadata.RemoteSegment, error) {
+				return make([]metadata.RemoteSegment, 1), nil
+			},
+			eachMarker: func(_ context.Context, _ *metadata.RemoteSegment, f func(int64, int64, bool)) (bool, error) {
+				f(producer, endOfB, true)
+				for i, isCommit := range test.areCommits {
+					f(producer, endOfB+1+int64(i), isCommit)
+				}
+				return true, nil
+			},
+			logs:   map[metadata.TopicPartition]logEnd{a: endsAfter(len(test.areCommits)), b: endsAfter(0)},
+			backup: backupState{at: time.UnixMilli(endOfB), level: feature.Newest},
+			read:   map[uuid.UUID]lastMarkers{},
+		}
+		row := metadata.Transaction{Producer: metadata.Producer{ID: producer}, Outcome: metadata.Committed,
+			ChangedAt: time.UnixMilli(endOfB), Participants: []metadata.TopicPartition{a, b}}
+
+		got, _, err := finder.lagging(t.Context(), row)
+		if err != nil || slices.Contains(got, a) || slices.Contains(got, b) != test.lacks {
+			t.Errorf("%s: %v, %v", name, got, err)
 		}
 	}
 }

@@ -13,6 +13,7 @@ import (
 
 	"varve/commitlog"
 	"varve/internal/base/textfmt"
+	"varve/internal/config/feature"
 	"varve/internal/replication/txnrow"
 	"varve/metadata"
 	"varve/tiering"
@@ -24,13 +25,30 @@ import (
 // producer's last marker.
 
 const (
-	// markerSpread is by how much the markers of one transaction may differ in time.
+	// markerSpread is by how much the markers of one transaction may differ in time, below equalMarkerTimes.
 	markerSpread = 50 * time.Millisecond
+	// equalMarkerTimes is the feature level from which all brokers give the markers of a commit one timestamp.
+	equalMarkerTimes = feature.MirrorContexts
 	// rowDelay is how long after a transaction's markers its row may be written once more.
 	rowDelay = 1500 * time.Millisecond
 	// bundlesAtOnce bounds the requests to the bucket.
 	bundlesAtOnce = 32
 )
+
+// A backupState is a backup's time and feature level. It is unknown since when the cluster had that level.
+type backupState struct {
+	at    time.Time
+	level feature.Level
+}
+
+// spread returns by how much other markers of a commit may differ from one with that time. Any tolerance also hides a
+// commit that follows as closely.
+func (b backupState) spread(marker time.Time) time.Duration {
+	if b.level >= equalMarkerTimes && marker.After(b.at) {
+		return 0
+	}
+	return markerSpread
+}
 
 // An incompleteID is a transactional id whose transactions went on after the bucket's logs end.
 type incompleteID struct {
@@ -82,7 +100,7 @@ func (e logEnd) stateOf(producer int64) commitlog.ProducerInfo {
 // behind returns the participants of row that may lack records of a transaction which has ended, and
 // when the last such transaction is known to have ended. The last markers of the partitions aborted prove no commit.
 func behind(row metadata.Transaction, logs map[metadata.TopicPartition]logEnd,
-	aborted []metadata.TopicPartition) ([]metadata.TopicPartition, time.Time) {
+	aborted []metadata.TopicPartition, backup backupState) ([]metadata.TopicPartition, time.Time) {
 	id := row.Producer.ID
 	var last, needed time.Time
 	if row.Outcome == metadata.Committed {
@@ -95,12 +113,13 @@ func behind(row metadata.Transaction, logs map[metadata.TopicPartition]logEnd,
 	for _, tp := range row.Participants {
 		at, isMarker := logs[tp].wholeUntil(id)
 		state := logs[tp].stateOf(id)
+		earliest := at.Add(-backup.spread(at))
 		switch {
 		case !isMarker || slices.Contains(aborted, tp):
 		case state.LastSequence < 0 && at.After(newEpochAt):
 			newEpochAt, newEpoch = at, state.Epoch
-		case state.LastSequence >= 0 && at.Add(-markerSpread).After(needed):
-			last, needed = at, at.Add(-markerSpread)
+		case state.LastSequence >= 0 && earliest.After(needed):
+			last, needed = at, earliest
 		}
 	}
 	if newEpochAt.After(last) {
@@ -109,7 +128,7 @@ func behind(row metadata.Transaction, logs map[metadata.TopicPartition]logEnd,
 
 	return slices.DeleteFunc(slices.Clone(row.Participants), func(tp metadata.TopicPartition) bool {
 		at, _ := logs[tp].wholeUntil(id)
-		hasEpoch := logs[tp].stateOf(id).Epoch >= newEpoch || !at.Before(newEpochAt.Add(-markerSpread))
+		hasEpoch := logs[tp].stateOf(id).Epoch >= newEpoch || !at.Before(newEpochAt)
 		return !at.Before(needed) && hasEpoch || logs[tp].hasRetired(id)
 	}), last
 }

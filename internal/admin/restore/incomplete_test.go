@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"varve/commitlog"
+	"varve/internal/config/feature"
 	"varve/metadata"
 )
 
@@ -34,6 +35,10 @@ func TestBehind(t *testing.T) {
 		return end
 	}
 
+	earlier := fenced(commit - 1)
+	earlier.producers[0].Epoch = 0
+	backup := backupState{at: time.UnixMilli(commit + 2000), level: feature.Newest}
+
 	for name, test := range map[string]struct {
 		a, b logEnd
 		want []metadata.TopicPartition
@@ -49,12 +54,13 @@ func TestBehind(t *testing.T) {
 		"one has a commit since a backup": {closed(commit + 9000), closed(commit), []metadata.TopicPartition{b}},
 		"both have fenced it":             {fenced(commit + 9000), fenced(commit + 7000), nil},
 		"one ends before the new epoch":   {fenced(commit + 9000), closed(commit), []metadata.TopicPartition{b}},
+		"one ends just before the epoch":  {fenced(commit), earlier, []metadata.TopicPartition{b}},
 		"a restore has retired it":        {retired(commit + 9000), retired(commit + 7000), nil},
 		"one ends before its retirement":  {retired(commit + 9000), open(-1), []metadata.TopicPartition{b}},
 	} {
 		row := metadata.Transaction{Producer: metadata.Producer{ID: 7}, Outcome: metadata.Committed,
 			ChangedAt: time.UnixMilli(commit + 1000), Participants: []metadata.TopicPartition{a, b}}
-		got, _ := behind(row, map[metadata.TopicPartition]logEnd{a: test.a, b: test.b}, nil)
+		got, _ := behind(row, map[metadata.TopicPartition]logEnd{a: test.a, b: test.b}, nil, backup)
 		if !slices.Equal(got, test.want) {
 			t.Errorf("%s: %v, want %v", name, got, test.want)
 		}

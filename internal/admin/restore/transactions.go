@@ -9,6 +9,7 @@ import (
 	"varve/backup"
 	"varve/coordinator/txn"
 	"varve/internal/cluster/mirrorstate"
+	"varve/internal/config/feature"
 	"varve/internal/store/postgres"
 	"varve/metadata"
 )
@@ -63,13 +64,13 @@ func (r *run) endCutTransactions(ctx context.Context) error {
 		report.addCut(cutTransaction{names[cut.TopicID], cut.Partition, cut.First, committed,
 			committed && !cut.Whole && !report.described[cut.Producer.ID]})
 	}
-	return r.reportSplits(ctx, rows, last, names)
+	return r.reportSplits(ctx, rows, last, names, im.FeatureLevel())
 }
 
 // reportSplits names the committed transactions that may lack records, of which no commit record tells. last are the
 // last segments of partitions, and names those of all topics.
 func (r *run) reportSplits(ctx context.Context, rows []metadata.Transaction, last []metadata.RemoteSegment,
-	names map[metadata.TopicID]string) (err error) {
+	names map[metadata.TopicID]string, level feature.Level) (err error) {
 	recovery := r.shipped.recovery
 	finder := &commitFinder{
 		commitTimes: r.shipped.index.CommitTimes,
@@ -103,6 +104,7 @@ func (r *run) reportSplits(ctx context.Context, rows []metadata.Transaction, las
 		newerThan:  r.store.SegmentsNewerThan,
 		eachMarker: r.shipped.index.EachMarker,
 		logs:       finder.logs,
+		backup:     backupState{at: recovery.Backup, level: level},
 		read:       map[uuid.UUID]lastMarkers{},
 	}
 	err = r.report.addIncomplete(ctx, aborts, rows, names)
