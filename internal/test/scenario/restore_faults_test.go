@@ -33,9 +33,16 @@ const (
 	restoreWithoutDisks typedCommand = "restore --take-over --disks-lost"
 )
 
-// kindsToTry returns the faults for each write.
-func kindsToTry() []testfault.Kind {
-	return append(slices.Clone(testfault.Failures), testfault.Stalled)
+// forEachFault runs test in a parallel subtest for each kind of fault. One after the other, they
+// would take most of the timeout of go test. Each needs a bucket of its own, because it rewinds it.
+func forEachFault(t *testing.T, test func(t *testing.T, kind testfault.Kind)) {
+	t.Helper()
+	for _, kind := range append(slices.Clone(testfault.Failures), testfault.Stalled) {
+		t.Run(string(kind), func(t *testing.T) {
+			t.Parallel()
+			test(t, kind)
+		})
+	}
 }
 
 // newLostCluster returns a cluster with a fork, a deleted topic and a group. After its last backup
@@ -104,32 +111,40 @@ func TestFaultsOfARestore(t *testing.T) {
 	testenv.All(t)
 	testenv.NoRace(t)
 	t.Parallel()
-	lost := newLostCluster(t)
-	rewind := lost.Bucket.Mark()
 	stories := []struct{ first, second typedCommand }{
 		{restoreWithoutDisks, restoreWithDisks}, // it has all writes of a restore with the disks
 		{restoreWithDisks, restoreWithoutDisks},
 	}
 	for _, story := range stories {
 		t.Run(string(story.first), func(t *testing.T) {
-			testfault.Each(t, kindsToTry(), func(t *testing.T, p *testfault.Process) {
-				rewind()
-				c := testfault.OpenCluster(t, testpg.URL(t), lost.Bucket)
-				err := story.first.runAs(t, p, c.URL, c.Bucket, func() {})
-				if !isAccepted(t, c) {
-					if err == nil {
-						t.Fatal("the command has succeeded, and brokers refuse the database")
-					}
-					story.second.mustRun(t, c)
-					wantRestored(t, c, story.second)
-					return
-				}
-
-				wantError(t, story.second.run(t.Context(), c.URL, c.Bucket), "start the brokers")
-				wantRestored(t, c, story.first)
+			t.Parallel()
+			forEachFault(t, func(t *testing.T, kind testfault.Kind) {
+				tryFaultsOfARestore(t, kind, story.first, story.second)
 			})
 		})
 	}
+}
+
+// tryFaultsOfARestore has each write of the first command meet the fault, and then runs the second.
+func tryFaultsOfARestore(t *testing.T, kind testfault.Kind, first, second typedCommand) {
+	lost := newLostCluster(t)
+	rewind := lost.Bucket.Mark()
+	testfault.Each(t, []testfault.Kind{kind}, func(t *testing.T, p *testfault.Process) {
+		rewind()
+		c := testfault.OpenCluster(t, testpg.URL(t), lost.Bucket)
+		err := first.runAs(t, p, c.URL, c.Bucket, func() {})
+		if !isAccepted(t, c) {
+			if err == nil {
+				t.Fatal("the command has succeeded, and brokers refuse the database")
+			}
+			second.mustRun(t, c)
+			wantRestored(t, c, second)
+			return
+		}
+
+		wantError(t, second.run(t.Context(), c.URL, c.Bucket), "start the brokers")
+		wantRestored(t, c, first)
+	})
 }
 
 // TestARestoreIsKilledWhileItMakesTables: the database is really empty at first. The command is

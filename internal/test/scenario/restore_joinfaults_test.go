@@ -138,26 +138,30 @@ func TestFaultsOfAJoinWithALaterBucket(t *testing.T) {
 	testenv.All(t)
 	testenv.NoRace(t)
 	t.Parallel()
-	lost, older, _ := newJoinableCluster(t)
-	tryFaultsOfAJoin(t, lost.Bucket, older, joinWithDisks, "audit 12, billing 47")
+	forEachFault(t, func(t *testing.T, kind testfault.Kind) {
+		lost, older, _ := newJoinableCluster(t)
+		tryFaultsOfAJoin(t, kind, lost.Bucket, older, joinWithDisks, "audit 12, billing 47")
+	})
 }
 
 func TestFaultsOfAJoinWithALaterDatabase(t *testing.T) {
 	testenv.All(t)
 	testenv.NoRace(t)
 	t.Parallel()
-	lost, _, newer := newJoinableCluster(t)
-	tryFaultsOfAJoin(t, lost.Bucket, newer, joinWithoutDisks, "billing 40")
+	forEachFault(t, func(t *testing.T, kind testfault.Kind) {
+		lost, _, newer := newJoinableCluster(t)
+		tryFaultsOfAJoin(t, kind, lost.Bucket, newer, joinWithoutDisks, "billing 40")
+	})
 }
 
 // tryFaultsOfAJoin: an operator has loaded a backup of Postgres. `varve restore --join` is killed
 // at each write, or that write fails. The operator repeats the command, and gets the database that
 // an undisturbed join makes, with these offsets of groups.
-func tryFaultsOfAJoin(t *testing.T, bucket *testfault.Memory, loaded postgresBackup, join typedCommand,
-	offsets string) {
+func tryFaultsOfAJoin(t *testing.T, kind testfault.Kind, bucket *testfault.Memory, loaded postgresBackup,
+	join typedCommand, offsets string) {
 	rewind := bucket.Mark()
 	var undisturbed []string
-	testfault.Each(t, kindsToTry(), func(t *testing.T, p *testfault.Process) {
+	testfault.Each(t, []testfault.Kind{kind}, func(t *testing.T, p *testfault.Process) {
 		rewind()
 		c := loaded.load(t, bucket)
 		err := join.runAs(t, p, c.URL, c.Bucket, func() {})
